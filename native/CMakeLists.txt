@@ -79,12 +79,12 @@ list(FILTER SHIM_SOURCES EXCLUDE REGEX "/(spawn|frames|hello|pause|userns)\\.c$"
 set(CORE_SOURCES spawn.c frames.c)
 
 if(LABKIT_FUZZ)
-  add_subdirectory(${CMAKE_CURRENT_SOURCE_DIR}/../tests/native/fuzz ${CMAKE_CURRENT_BINARY_DIR}/fuzz)
+  add_subdirectory(${CMAKE_CURRENT_SOURCE_DIR}/../tests/external/native/fuzz ${CMAKE_CURRENT_BINARY_DIR}/fuzz)
   return()
 endif()
 if(LABKIT_SANITIZE)
   enable_testing()
-  add_subdirectory(${CMAKE_CURRENT_SOURCE_DIR}/../tests/native ${CMAKE_CURRENT_BINARY_DIR}/tests)
+  add_subdirectory(${CMAKE_CURRENT_SOURCE_DIR}/../tests/external/native ${CMAKE_CURRENT_BINARY_DIR}/tests)
   return()
 endif()
 

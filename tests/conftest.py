@@ -23,15 +23,15 @@ from labkit.client.shutdown import take_down
 from labkit.records.labs.labs import all_labs
 
 pytest_plugins = [
-    "tests.plugins.tiers",
-    "tests.plugins.durations",
-    "tests.plugins.rule_errors",
-    "tests.plugins.scheduling",
-    "tests.plugins.skips",
-    "tests.plugins.uplink",
-    "tests.plugins.used_home",
-    "tests.plugins.watchdog",
-    "tests.plugins.workers",
+    "tests.support.plugins.tiers",
+    "tests.support.plugins.recording",
+    "tests.support.plugins.rule_errors",
+    "tests.support.plugins.scheduling",
+    "tests.support.plugins.skips",
+    "tests.support.plugins.uplink",
+    "tests.support.plugins.used_home",
+    "tests.support.plugins.watchdog",
+    "tests.support.plugins.workers",
 ]
 
 # Every tier makes the same random choices on every run. To look for new failures, set

@@ -29,7 +29,7 @@ from pathlib import Path
 from tests.bench.bench_run import Api, dockerd, labkit
 from tests.bench.nobody import nobody
 from tests.bench.plainhttp import Wire
-from tests.differential.engines import missing
+from tests.support.differential.engines import missing
 
 
 @dataclass

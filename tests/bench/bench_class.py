@@ -25,7 +25,7 @@ import psutil
 
 from tests.bench.class_learner import PacedLearner, Server
 from tests.bench.memory import describe, memory_by_kind
-from tests.rootless.as_user import ENTER, MOCK_NETWORK, install
+from tests.tools.rootless.as_user import ENTER, MOCK_NETWORK, install
 
 FIRST_UID, FIRST_PORT, RANGE = 20000, 9000, 65536
 SAMPLE_EVERY_S = 5

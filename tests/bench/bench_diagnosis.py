@@ -8,9 +8,9 @@ from __future__ import annotations
 import statistics
 import timeit
 
-from tests.wire import connection_cases as cases
-from tests.wire.conftest import Lab, private_lab
-from tests.wire.test_diagnosis import apply, run
+from tests.lab.client import connection_cases as cases
+from tests.lab.client.test_diagnosis import apply, run
+from tests.lab.conftest import Lab, private_lab
 
 
 def seconds(lab: Lab, line: str, code: int = 0) -> float:

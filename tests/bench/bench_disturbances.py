@@ -7,8 +7,8 @@ import os
 import time
 
 from labkit.cluster.kube.controllers.node_lifecycle import GRACE_S
-from tests.wire.conftest import private_lab
-from tests.wire.survival import CASES, deploy, disturb
+from tests.lab.conftest import private_lab
+from tests.lab.load.survival import CASES, deploy, disturb
 
 
 def main():

@@ -20,7 +20,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 from labkit.lessons.progress.store import TOPICS
 from labkit.practice.drills.drill import Drill, choose_drill
 from labkit.practice.drills.runner import Runner
-from tests.wire.conftest import private_lab
+from tests.lab.conftest import private_lab
 
 
 def time_until_ready(drill: Drill, parent: Path) -> float:

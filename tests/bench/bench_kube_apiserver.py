@@ -26,7 +26,7 @@ import aiohttp
 
 from labkit.base.lab.paths import LabPaths
 from labkit.daemon.controlplane.supervisor import ControlProcesses
-from tests.differential.kubernetes.answers import session_of
+from tests.support.differential.kubernetes.answers import session_of
 
 _LISTS = 30
 

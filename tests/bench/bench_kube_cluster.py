@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.bench.bench_kube_upstream import usage
-from tests.wire.conftest import Lab
+from tests.lab.conftest import Lab
 
 IMAGE = "busybox:1.38"
 LABKIT = f"{shlex.quote(sys.executable)} -m labkit.cli"

@@ -15,7 +15,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from labkit.base.kubeapi.programs import installed_programs
-from tests.wire.conftest import private_lab
+from tests.lab.conftest import private_lab
 
 
 def process_tree(roots: Iterable[int]) -> set[int]:

@@ -15,7 +15,7 @@ from pathlib import Path
 import orjson
 import psutil
 
-from tests.notebooks.test_upgrade import clone_at, install
+from tests.course.test_upgrade import clone_at, install
 from tests.support.releases import LAST_RELEASE
 
 ROUNDS = 21

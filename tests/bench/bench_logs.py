@@ -23,7 +23,7 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 from labkit.host.isolation.runtime import Runtime
 from labkit.host.isolation.shim import Shim
 from labkit.host.isolation.spec import IoSpec
-from tests.system.host.isolation.isolation_kit import Host, make_rootfs, wait_log
+from tests.lab.host.isolation.isolation_kit import Host, make_rootfs, wait_log
 
 MAX_BYTES, MAX_FILES = 50 << 20, 3
 BLOCK = 1 << 20

@@ -11,7 +11,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from tests.notebooks.test_upgrade import clone_at, install
+from tests.course.test_upgrade import clone_at, install
 
 RELEASE = "c52f745f"
 MILESTONES = (1, 2, 3, 4, 5, 7, 8, 10, 11, 12)

@@ -36,7 +36,7 @@ sys.path.insert(0, str(ROOT))
 from labkit.host.network.dns import wire  # noqa: E402 - the path comes first
 from tests.bench import peers  # noqa: E402
 from tests.bench.peers import daemon  # noqa: E402
-from tests.differential.engines import missing  # noqa: E402
+from tests.support.differential.engines import missing  # noqa: E402
 
 _NEWNET = 0x40000000
 

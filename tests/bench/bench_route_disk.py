@@ -22,8 +22,8 @@ from labkit.commands.lab.reset import reset_labs, stop_labs
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.records.course.markup import source_of
 from labkit.records.labs.labs import all_labs
-from tests.notebooks.imperfect_learner import LABKIT, fill_in, open_notebook, short_route
-from tests.notebooks.learner import Learner
+from tests.support.learners.imperfect_learner import LABKIT, fill_in, open_notebook, short_route
+from tests.support.learners.learner import Learner
 
 
 def take(own, course, item):

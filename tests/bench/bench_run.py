@@ -28,7 +28,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.bench import peers
-from tests.differential.engines import missing
+from tests.support.differential.engines import missing
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT))

@@ -21,7 +21,7 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 
 from labkit.host.isolation.runtime import Runtime
 from labkit.host.isolation.spec import IoSpec, ResourceLimits
-from tests.system.host.isolation.isolation_kit import Host, make_rootfs
+from tests.lab.host.isolation.isolation_kit import Host, make_rootfs
 
 LIMITS = ResourceLimits(memory_bytes=64 << 20, pids=100)
 BUNDLE = 20

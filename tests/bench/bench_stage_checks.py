@@ -17,8 +17,8 @@ from labkit.base.lab.paths import LabPaths
 from labkit.commands.lab.reset import reset_labs, stop_labs
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.records.course.markup import source_of
-from tests.notebooks.conftest import ROOT
-from tests.notebooks.imperfect_learner import fill_in, open_notebook
+from tests.course.conftest import ROOT
+from tests.support.learners.imperfect_learner import fill_in, open_notebook
 
 TARGET_S = 10
 

@@ -26,7 +26,7 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 from labkit.host.isolation.defaults import MASKED_PATHS, READONLY_PATHS
 from labkit.host.isolation.runtime import Runtime
 from labkit.host.isolation.spec import IoSpec, ResourceLimits
-from tests.system.host.isolation.isolation_kit import Host, make_rootfs
+from tests.lab.host.isolation.isolation_kit import Host, make_rootfs
 
 HERE = Path(__file__).parent
 LIMITS = ResourceLimits(memory_bytes=64 << 20, pids=100)

@@ -21,7 +21,7 @@ import psutil
 
 from labkit.base.lab.paths import LabPaths
 from tests.browser.conftest import ROOT, Page, running_browser, running_lab
-from tests.browser.panel import Learner
+from tests.support.browser.panel import Learner
 
 SETUP = """%docker run -d --name web busybox sleep 1d
 %swarm up --managers 3"""

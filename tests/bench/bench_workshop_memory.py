@@ -21,8 +21,8 @@ from labkit.records.course.course_directory import builtin_course
 from labkit.records.course.files import chapter_document
 from tests.bench.memory import describe, memory_by_kind
 from tests.browser.conftest import running_browser, running_lab
-from tests.browser.panel import Learner
-from tests.browser.test_closed_chapters import take_part, visit
+from tests.browser.jupyter.test_closed_chapters import take_part, visit
+from tests.support.browser.panel import Learner
 
 PR_SET_CHILD_SUBREAPER = 36
 READING_S = GRACE_S + 5

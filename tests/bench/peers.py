@@ -15,7 +15,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.differential.engines import docker_engine, missing
+from tests.support.differential.engines import docker_engine, missing
 
 __all__ = ["Api", "Engine", "daemon", "dockerd", "labkit_engine", "registry"]
 

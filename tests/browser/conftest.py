@@ -191,7 +191,7 @@ def running_browser() -> Iterator[Any]:
         pytest.skip("no chromium on PATH")
     with playwright.sync_playwright() as driver:
         browser = driver.chromium.launch(
-            executable_path=Path(__file__).with_name("chromium.py"),
+            executable_path=ROOT / "tests/support/browser/chromium.py",
             args=CHROMIUM_OPTIONS,
             env={**os.environ, "BROWSER_PROGRAM": binary},
         )

@@ -1,4 +1,4 @@
-"""`make screenshots`: docs/img and docs/samples, made in JupyterLab from a running lab.
+"""Run with pytest, this makes docs/img and docs/samples in JupyterLab, from a running lab.
 
 pytest collects this file only when it is named, so a test run never changes the images.
 """
@@ -20,12 +20,12 @@ from labkit.instructor.gradebook.pages.class_report import render_class_report
 from labkit.instructor.gradebook.term import GradedExercise
 from labkit.lessons.checks.exercise import Exercise
 from tests.browser.conftest import ROOT, running_lab
-from tests.browser.panel import Learner
-from tests.browser.recording import record
-from tests.browser.sample_parts import SamplePage
-from tests.browser.test_workspace import CHAPTER, type_in_editor
-from tests.browser.workbench import Workbench, save_picture
-from tests.sim.own_raft.answers import MISTAKES
+from tests.browser.jupyter.test_workspace import CHAPTER, type_in_editor
+from tests.support.browser.panel import Learner
+from tests.support.browser.recording import record
+from tests.support.browser.sample_parts import SamplePage
+from tests.support.browser.workbench import Workbench, save_picture
+from tests.unit.practice.raft.answers import MISTAKES
 
 SAMPLES = {"docker": ("04", 2), "kubernetes": ("16", 2)}
 README_CELL = re.search(r"```ipython\n(.*?)\n```", (ROOT / "README.md").read_text(), re.DOTALL)[1]

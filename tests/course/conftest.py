@@ -20,8 +20,8 @@ from labkit.base.lab.paths import LabPaths
 from labkit.client import Client, LabClient, ensure_daemon
 from labkit.client.shutdown import remove_lab, take_down
 from labkit.records.labs.labs import all_labs
-from tests.online.control import is_behind_mock
 from tests.support.kustomize import need_kustomize
+from tests.support.online.control import is_behind_mock
 
 ROOT = Path(__file__).resolve().parents[2]
 CI_LESSONS = ("05", "12", "16")
@@ -170,8 +170,8 @@ def remove_everything(paths: LabPaths) -> None:
 
 
 def with_tiers(lessons: list[Path]) -> list[object]:
-    """Return lessons as test parameters, of which all but CI_LESSONS are slow."""
+    """Return lessons as test parameters, of which all but CI_LESSONS are left to a release."""
     return [
-        pytest.param(path, marks=[] if path.name[:2] in CI_LESSONS else [pytest.mark.slow])
+        pytest.param(path, marks=[] if path.name[:2] in CI_LESSONS else [pytest.mark.release])
         for path in lessons
     ]

@@ -14,17 +14,17 @@ import pytest
 from labkit.base.kubeapi.programs import tools_directory
 from labkit.base.packages.uml_installation import is_confined
 from labkit.lessons.copy.learner_copy import copy_course
-from tests.online.control import is_behind_mock
-from tests.plugins.skips import is_listed
-from tests.rootless.course import SKIPPED_CELL, assert_no_stand_ins
+from tests.support.learners.learner import Learner
+from tests.support.learners.terminal_learner import TerminalLearner
+from tests.support.learners.terminal_student import TerminalStudent
+from tests.support.online.control import is_behind_mock
+from tests.support.plugins.skips import is_listed
 from tests.support.seed import with_copy_seed
-from tests.tools.run_parts import PROGRAMS
+from tests.tools.rootless.course import SKIPPED_CELL, assert_no_stand_ins
+from tests.tools.run_tests import PROGRAMS
 from tests.tools.settings import SETTINGS, VARIABLE, lessons_in
 
 from .conftest import ROOT, remove_everything, temporary_lab
-from .learner import Learner
-from .terminal_learner import TerminalLearner
-from .terminal_student import TerminalStudent
 
 SETTING = SETTINGS[os.environ[VARIABLE]]
 pytestmark = [pytest.mark.timeout(1200)]

@@ -21,14 +21,14 @@ from labkit.grading.sandbox.launcher import Zygote
 from labkit.grading.self_check import run_self_check
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.report import MIME_TYPE
+from tests.support.learners.shops import use_shops
 
 from .conftest import ROOT, need_images, over_unix_sockets, remove_everything, with_tiers
-from .shops import use_shops
 
 CHAPTERS = sorted((ROOT / "notebooks").glob("*.ipynb"))
 EXERCISES = sorted(path.parent for path in (ROOT / "exercises").glob("*/checks.py"))
 SOLUTIONS = [folder / "solution.ipynb" for folder in EXERCISES]
-# The grader runs every exercise and solution, and tests/rootless every solution in a kernel.
+# The grader runs every exercise and solution, and tests/tools/rootless every solution in a kernel.
 SAMPLE = [folder for folder in EXERCISES if folder.name[:2] in ("02", "05", "09", "12", "16")]
 ALL = [*CHAPTERS, *SOLUTIONS, *(folder / f"{folder.name}.ipynb" for folder in EXERCISES)]
 

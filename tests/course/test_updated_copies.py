@@ -25,10 +25,10 @@ from labkit.records.course.answers import answers_for
 from labkit.records.course.course_directory import course_files
 from labkit.records.course.files import chapter_document
 from labkit.records.course.markup import source_of
+from tests.support.learners.writes import restore_all
 from tests.support.releases import RELEASES, since
 
 from .conftest import ROOT, clients, over_unix_sockets
-from .writes import restore_all
 
 pytestmark = pytest.mark.clean_home
 

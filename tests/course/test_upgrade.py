@@ -30,13 +30,13 @@ from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import course_files
 from labkit.records.course.markup import source_of
 from labkit.records.course.notebook_file import read_document
+from tests.support.learners.kernel import Kernel
+from tests.support.learners.terminal_student import TerminalStudent
 from tests.support.releases import EVERY_RELEASE, LAST_RELEASE, LAST_TWO, RELEASES
 from tests.support.seed import COPY_SEED, with_copy_seed
+from tests.tools.incidents import incidents_of
 
 from .conftest import ROOT, installed_programs
-from .incidents import incidents_of
-from .kernel import Kernel
-from .terminal_student import TerminalStudent
 
 pytestmark = [pytest.mark.slow, pytest.mark.namespaces, pytest.mark.clean_home]
 
@@ -395,7 +395,7 @@ def assert_mark_survives(name, released, score):
 def student_of(released, path, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(sys, "executable", str(released))
-        patch.setattr("tests.notebooks.terminal_student.OFFER", RELEASED_OFFER)
+        patch.setattr("tests.support.learners.terminal_student.OFFER", RELEASED_OFFER)
         student = TerminalStudent(path, is_real=False)
         with closing(student.kernel):
             yield student

@@ -31,6 +31,7 @@ from labkit.client.shutdown import take_down
 from labkit.host.isolation.anchor import stop_anchor
 from labkit.host.isolation.cgroups import CgroupDriver
 from labkit.records.labs.labs import all_labs
+from tests.support.write_faults import WriteFaults
 
 ROOT = Path(__file__).resolve().parents[2]
 START_S = 60.0
@@ -274,3 +275,8 @@ def clean_lab(lab: Lab) -> Iterator[Lab]:
     identifiers = lab.ok("ps", "-aq").split()
     if identifiers:
         lab.ok("rm", "-f", *identifiers)
+
+
+@pytest.fixture(scope="session")
+def faults(tmp_path_factory: pytest.TempPathFactory) -> WriteFaults:
+    return WriteFaults(tmp_path_factory.mktemp("faults"))

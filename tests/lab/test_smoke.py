@@ -20,10 +20,10 @@ import pytest
 from labkit.client import Client
 from labkit.commands.docker_cli import main as docker_main
 from labkit.commands.surface import BufferSurface
+from tests.lab.commands.compose.compose_kit import Composer, lab_environment
+from tests.lab.daemon.api.test_registry_login import free_port, wait_for
 
-from .compose_kit import Composer, lab_environment
 from .conftest import Lab, private_lab
-from .test_registry_login import free_port, wait_for
 
 pytestmark = [pytest.mark.quick, pytest.mark.namespaces]
 

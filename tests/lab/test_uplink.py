@@ -7,7 +7,7 @@ import socket
 import pytest
 
 from labkit.host.network.uplink import address_of_machine
-from tests.plugins.uplink import own_network
+from tests.support.plugins.uplink import own_network
 from tests.support.uplink_router import ADDRESS
 
 

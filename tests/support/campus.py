@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 
 from labkit.base.linux import syscalls
 from labkit.base.packages.uml_installation import is_confined
-from tests.plugins.uplink import has_proxy, registries
+from tests.support.plugins.uplink import has_proxy, registries
 from tests.support.uplink_router import copy, in_background
 
 SEARCH_LINE = "search campus.example\n"
@@ -66,8 +66,8 @@ def _server():
     """One for the process, because a lab may outlive the module that started it."""
     address, allowed = "127.0.0.1", set(registries())
     if "MOCK_INTERNET" in os.environ:
-        from tests.online.internet import MACHINE_ADDRESS
-        from tests.online.servers import HOSTS
+        from tests.support.online.internet import MACHINE_ADDRESS
+        from tests.support.online.servers import HOSTS
 
         allowed = set(HOSTS)
         if is_confined():  # the lab's own kernel cannot reach the machine's loopback

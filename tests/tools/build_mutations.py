@@ -28,11 +28,11 @@ from labkit.practice.scheduler import stages
 from labkit.practice.scheduler.scenarios import scenarios_of
 from labkit.practice.scheduler.trial import SchedulerTrial
 from labkit.practice.watchdog import CallStuck
-from tests.sim.own_raft.answers import model
+from tests.lab.exercises import test_build_runtime as runtime
 from tests.unit.practice import test_scheduler_trial as scheduler
-from tests.wire import test_build_runtime as runtime
+from tests.unit.practice.raft.answers import model
 
-SURVIVORS = Path(__file__).parents[1] / "build_survivors.toml"
+SURVIVORS = Path(__file__).with_name("build_survivors.toml")
 OPERATORS = [(ast.Lt, ast.LtE), (ast.Gt, ast.GtE), (ast.Eq, ast.NotEq), (ast.In, ast.NotIn)]
 OPERATORS += [(ast.Is, ast.IsNot), (ast.Add, ast.Sub)]
 SWAPS = dict(OPERATORS) | {second: first for first, second in OPERATORS}

@@ -1,6 +1,6 @@
 """The exercises' incidents as concrete cells, and the worked variants in their solutions.
 
-    python -m tests.notebooks.incidents [NN...]
+    python -m tests.tools.incidents [NN...]
 
 rewrites the Markdown cell `NAME-variants` of each solution, after a correction of a variant.
 """

@@ -1,6 +1,6 @@
 """Measure chapters: their cells, words, waiting and longest outputs.
 
-    python -m tests.notebooks.measure [NN...] [--verbose]
+    python -m tests.tools.measure [NN...] [--verbose]
 
 Words are the white-space-separated tokens of the Markdown cells. Waiting is the wall time of all
 cells of a learner's copy, each run once with the chapter's own answer, in a new lab. Other programs
@@ -22,9 +22,8 @@ from labkit.lessons.copy.learner_copy import copy_course
 from labkit.records.course.course_directory import course_files
 from labkit.records.course.files import chapter_document
 from labkit.records.course.markup import source_of
-
-from .conftest import temporary_lab
-from .learner import Learner
+from tests.course.conftest import temporary_lab
+from tests.support.learners.learner import Learner
 
 WAITING_S_MAX = 60
 LINES_MAX = 36

@@ -1,6 +1,6 @@
 """Estimate how long each part, exercise and milestone takes, from its reading, typing and waiting.
 
-    python -m tests.notebooks.minutes [NN...] [--write]
+    python -m tests.tools.minutes [NN...] [--write]
 
 `--write` states the estimates in the chapters, in exercise.toml and in project.md. The rates are
 assumptions about a beginner who reads English as a second language; no learner was timed. Code is

@@ -13,6 +13,8 @@ from pathlib import Path
 import grimp
 import pytest
 
+pytestmark = pytest.mark.long
+
 PACKAGE = Path(__file__).resolve().parents[2] / "labkit"
 WORD = r"[A-Z]?[a-z]+"
 # As in "an earlier release" or "up to 0.4.0".

@@ -4,8 +4,12 @@ import ast
 import re
 from pathlib import Path
 
+import pytest
+
 from labkit.base.lab.lab_files import HOME, RUN
 from labkit.base.lab.lab_state import LEARNERS_FILES
+
+pytestmark = pytest.mark.long
 
 SOURCE = Path(__file__).parents[2] / "labkit"
 # These work within the lab's state or a sandbox, or implement the safe operations.

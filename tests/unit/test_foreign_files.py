@@ -23,6 +23,8 @@ from labkit.records.course.course_copy import MARK
 from tests.unit.instructor.gradebook.records import save
 from tests.unit.instructor.gradebook.test_gradebook import result
 
+pytestmark = pytest.mark.long
+
 COURSE = 'id = "cs"\ntitle = "CS"\nfiles = {}\n[[weeks]]\nchapters = ["30-a"]\n'
 GIVEN = ["report.md", "data/a.csv", "notebooks/a.svg"]
 IN_A_COPY = [*GIVEN, "start.md", "notebooks/glossary.md", "notebooks/30-a.ipynb"]

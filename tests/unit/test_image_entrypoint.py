@@ -12,6 +12,8 @@ from unittest.mock import patch
 
 import pytest
 
+pytestmark = pytest.mark.long
+
 ROOT = Path(__file__).resolve().parents[2]
 bring_over = runpy.run_path(str(ROOT / "binder/shared_folder.py"))["bring_over"]
 

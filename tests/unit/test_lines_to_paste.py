@@ -17,6 +17,8 @@ from labkit.commands.advice.messages import ADVICE, advise
 from labkit.commands.advice.remarks import remark
 from labkit.views.packets.state import no_capture_error
 
+pytestmark = pytest.mark.long
+
 PACKAGE = Path(__file__).resolve().parents[2] / "labkit"
 _COMMAND = re.compile(
     r"(?:^|[`:(] ?|, or )%?(?:docker|labkit|lab|groupadd|usermod|apt-get|mknod) [a-z%-][^.;]*$"

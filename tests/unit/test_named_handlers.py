@@ -21,6 +21,8 @@ from labkit.commands.terminal import SHARED_COMMANDS
 from labkit.host.offline import catalog
 from labkit.views import VIEWS
 
+pytestmark = pytest.mark.long
+
 PACKAGE = Path(labkit.__file__).parent
 ROOT = Path(__file__).resolve().parents[2]
 

@@ -17,6 +17,8 @@ from labkit.base.lab.paths import LabPaths
 from labkit.base.source_identity import lab_identity
 from labkit.client import Client, ensure_daemon
 
+pytestmark = pytest.mark.long
+
 ROOT = Path(__file__).parents[2]
 
 

@@ -37,7 +37,7 @@ def test_an_error_of_a_rule_fails_its_test(tmp_path):
     variables = {
         "PYTHONPATH": str(Path(__file__).parents[2]),
         "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
-        "PYTEST_PLUGINS": "tests.plugins.rule_errors",
+        "PYTEST_PLUGINS": "tests.support.plugins.rule_errors",
         "PYTEST_ADDOPTS": "",
         "LABKIT_HOME": str(tmp_path / "a/b/home"),  # too deep for this run's own plugin to find
     }

@@ -4,8 +4,8 @@ from copy import deepcopy
 
 import pytest
 
-from tests.differential import recording
-from tests.differential.swarm_failures.agreement import RECORDED, unexplained
+from tests.support.differential import recording
+from tests.support.differential.swarm_failures.agreement import RECORDED, unexplained
 
 RACED = "worker-2 web v1 shutdown assigned"
 

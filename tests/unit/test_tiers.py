@@ -1,12 +1,15 @@
-"""The tiers, shards and resumed runs lose no test, and a run reports skips, retries and costs."""
+"""The tiers, shards and resumed runs lose no test, and a run reports skips and retries."""
 
+import json
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
-from tests.plugins import durations, skips, tiers, workers
+from tests.support.plugins import skips, tiers, workers
+
+pytestmark = pytest.mark.long
 
 ROOT = Path(__file__).resolve().parents[2]
 MODULE = """
@@ -36,12 +39,6 @@ def test_unlisted(): pass
 @pytest.mark.xfail
 def test_known_failure(): assert False
 """
-DETACHING = """
-import subprocess, sys
-def test_daemon():
-    daemon = "import os, time\\nif not os.fork():\\n  while time.process_time() < 0.5: pass"
-    subprocess.run([sys.executable, "-c", daemon], capture_output=True)
-"""
 INTERRUPTING = """
 import os, pathlib, signal, time, pytest
 @pytest.fixture(scope="module")
@@ -64,14 +61,19 @@ def test_neighbours(number):
     own.unlink()
     assert number != 3 or running == [own]
 """
+COSTLY = """
+import pytest
+pytestmark = [pytest.mark.slow]
+@pytest.mark.parametrize("case", [1, pytest.param(2, marks=pytest.mark.release)])
+def test_case(case): pass
+"""
+LISTED_SKIP = '[[skip]]\ntests = "test_(listed|other)"\nmessage = "IPsec"\nreason = "r"'
 FILES = {
-    "pytest.ini": "[pytest]\nmarkers =\n quick\n long\n slow\n",
-    "tests/tiers.toml": 'quick = ["unit"]\nslow = ["unit/test_costly.py"]',
-    "tests/skips.toml": '[[skip]]\ntests = "test_(listed|other)"\nmessage = "IPsec"\nreason = "r"',
-    "tests/durations.tsv": "\t".join(durations.COLUMNS),
+    "pytest.ini": "[pytest]\nmarkers =\n quick\n long\n release\n slow\n",
+    "tests/support/skips.toml": LISTED_SKIP,
     "tests/unit/test_unit.py": MODULE,
-    "tests/unit/test_costly.py": "def test_plain(): pass",
-    "tests/wire/test_wire.py": MODULE,
+    "tests/unit/test_costly.py": COSTLY,
+    "tests/lab/test_real.py": MODULE,
 }
 
 
@@ -87,8 +89,8 @@ def run_pytest(project: Path, *args: str, statuses: tuple[int, ...] = (0, 1)) ->
     command = [sys.executable, "-m", "pytest", "-q", "-rpfE", *args]
     environment = {
         "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
-        "PYTEST_PLUGINS": "xdist.plugin,tests.plugins.tiers,tests.plugins.durations,"
-        "tests.plugins.scheduling,tests.plugins.skips",
+        "PYTEST_PLUGINS": "xdist.plugin,tests.support.plugins.tiers,"
+        "tests.support.plugins.scheduling,tests.support.plugins.skips",
         "PYTHONPATH": str(ROOT),
     }
     process = subprocess.run(
@@ -106,16 +108,52 @@ def passed(project: Path, *args: str) -> set[str]:
     return listed(run_pytest(project, *args), "PASSED")
 
 
-def test_the_three_tiers_run_every_test_once(project: Path) -> None:
+def test_the_tiers_run_every_test_once(project: Path) -> None:
     assert {tier: passed(project, "--tier", tier) for tier in tiers.TIERS} == {
-        "quick": {"unit.py::test_plain", "unit.py::test_quick", "wire.py::test_quick"},
-        "long": {"unit.py::test_long", "wire.py::test_long", "wire.py::test_plain"},
-        "slow": {"unit.py::test_slow", "wire.py::test_slow", "costly.py::test_plain"},
+        "quick": {"unit.py::test_plain", "unit.py::test_quick", "real.py::test_quick"},
+        "long": {"unit.py::test_long", "real.py::test_long", "real.py::test_plain"},
+        "slow": {"unit.py::test_slow", "real.py::test_slow", "costly.py::test_case[1]"},
+        "release": {"costly.py::test_case[2]"},
     }
 
 
-def test_the_list_of_tiers_names_only_existing_paths() -> None:
-    assert [path for path in tiers.listed_tiers(ROOT) if not path.exists()] == []
+def test_a_directory_says_what_its_tests_need_and_mirrors_what_they_test() -> None:
+    """Put a test of labkit/load that needs a lab into tests/lab/load: `make verify` looks there."""
+    misplaced = []
+    for path in ROOT.glob("tests/**/test_*.py"):
+        need, *place = path.parent.relative_to(ROOT / "tests").parts
+        subjects = [base.joinpath(*place[:2]) for base in (ROOT / "labkit", ROOT)]
+        if need not in tiers.DEFAULT_TIERS or not any(map(Path.is_dir, subjects)):
+            misplaced.append(str(path.relative_to(ROOT)))
+    assert misplaced == []
+
+
+@pytest.mark.parametrize(
+    ("nodeid", "lesson"),
+    [
+        ("course/test_a.py::test_a[notebooks/07-volumes.ipynb]", "07"),
+        ("course/test_a.py::test_a[0.10.0-27-unknown-cluster]", "27"),
+        ("course/test_a.py::test_a[build-raft-0.6]", "build-raft"),
+        ("browser/test_a.py::test_a[16.1]", "16"),
+        ("course/test_a.py::test_a[0.10.0]", ""),
+        ("course/test_07-a.py::test_a", ""),
+        ("unit/test_a.py::test_a_seed[10]", ""),
+    ],
+)
+def test_a_tests_parameters_name_its_lesson(nodeid: str, lesson: str) -> None:
+    assert tiers.lesson_of(f"tests/{nodeid}") == lesson
+
+
+def test_a_plan_selects_by_file_tier_and_lesson(project: Path) -> None:
+    (project / "tests/course").mkdir()
+    lessons = "import pytest\n@pytest.mark.parametrize('n', ['07', '08'])\ndef test_it(n): pass"
+    (project / "tests/course/test_lessons.py").write_text(lessons)
+    plan = [
+        ["tests/course/test_lessons.py", "long", "08"],
+        ["tests/unit/test_unit.py", "slow", None],
+    ]
+    (project / "plan").write_text(json.dumps(plan))
+    assert passed(project, "--plan=plan") == {"lessons.py::test_it[08]", "unit.py::test_slow"}
 
 
 def test_a_retry_names_the_flaky_test(project: Path) -> None:
@@ -128,13 +166,13 @@ def test_a_retry_names_the_flaky_test(project: Path) -> None:
 
 def test_shards_run_every_test_once(project: Path) -> None:
     first, second = passed(project, "--shard=1/2"), passed(project, "--shard=2/2")
-    assert (len(first), len(second), len(first | second)) == (5, 4, 9)
+    assert (len(first), len(second), len(first | second)) == (8, 2, 10)
 
 
 def test_a_resumed_run_repeats_only_the_file_that_was_interrupted(project: Path) -> None:
-    run_pytest(project, "--journal=journal", "--deselect=tests/wire/test_wire.py::test_slow")
+    run_pytest(project, "--journal=journal", "--deselect=tests/lab/test_real.py::test_slow")
     names = ("plain", "quick", "long", "slow")
-    assert passed(project, "--journal=journal") == {f"wire.py::test_{name}" for name in names}
+    assert passed(project, "--journal=journal") == {f"real.py::test_{name}" for name in names}
 
 
 def test_a_skip_fails_unless_it_is_listed(project: Path) -> None:
@@ -148,20 +186,15 @@ def test_a_skip_fails_unless_it_is_listed(project: Path) -> None:
     }
 
 
-def test_a_file_is_charged_with_the_work_of_a_detached_daemon(project: Path) -> None:
-    (project / "tests/test_daemon.py").write_text(DETACHING)
-    run_pytest(project, "-n2", "--dist=loadfile", "--tier=long", "--record-durations")
-    rows = {row["file"]: row for row in durations.read_table(project)}
-    assert rows["tests/wire/test_wire.py"]["tests"] == "2"
-    assert float(rows["tests/test_daemon.py"]["cpu_s"]) >= 0.4  # it counts its own half second
-
-
 def test_a_test_that_runs_alone_has_no_neighbour(project: Path) -> None:
     files = ["tests/test_left.py", "tests/test_right.py"]
     for name in files:
         (project / name).write_text(NEIGHBOUR)
     assert (
-        len(passed(project, "-p", "tests.plugins.workers", "-n2", "--dist=loadfile", *files)) == 8
+        len(
+            passed(project, "-p", "tests.support.plugins.workers", "-n2", "--dist=loadfile", *files)
+        )
+        == 8
     )
 
 
@@ -175,12 +208,12 @@ def test_a_containers_quota_limits_the_cores(quota, cores, tmp_path, monkeypatch
 def test_skips_are_summarized_by_reason() -> None:
     skipped = [
         ("tests/unit/host/test_a.py::test_a", "Skipped: no node\nmore"),
-        ("tests/wire/test_b.py::test_b[a/b]", "Skipped: needs root"),
-        ("tests/escape/test_c.py", "Skipped: needs root"),
+        ("tests/lab/test_b.py::test_b[a/b]", "Skipped: needs root"),
+        ("tests/course/test_c.py", "Skipped: needs root"),
     ]
     assert skips.summarize_skips(skipped) == [
         "Skipped 3 (`pytest -rs` lists them):",
-        "    2 in tests/escape, tests/wire: needs root",
+        "    2 in tests/course, tests/lab: needs root",
         "    1 in tests/unit: no node",
     ]
 

@@ -28,7 +28,7 @@ def test_a_hang_ends_with_the_stacks(name, tmp_path, pytestconfig):
         "-m",
         "pytest",
         "-p",
-        "tests.plugins.watchdog",
+        "tests.support.plugins.watchdog",
         "--timeout=2",
         "-k",
         name,

@@ -1,4 +1,4 @@
-"""Run the Raft simulation for many seeds, on all CPUs: `make sim SEEDS=1000`.
+"""Run the Raft simulation for many seeds, on all CPUs: give it `--seeds 1000`.
 
     python -m labkit.cluster.raft_simulation [--seeds N] [--from SEED] [--seconds S]
                                              [--profile NAME] [--jobs N] [--limit S]

@@ -1,7 +1,7 @@
 """The properties of the official images that Dockerfiles and Compose files depend on.
 
 They are taken from each image's public Dockerfile and description. `docs/images.md` shows the
-table, and tests/wire/test_official_facts.py checks that each stand-in has everything except what
+table, and tests/lab/host/offline checks that each stand-in has everything except what
 `lacks` names.
 """
 

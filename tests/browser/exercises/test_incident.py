@@ -6,7 +6,7 @@ import pytest
 
 from labkit.lessons.copy.copy_seed import seeded
 from tests.browser.conftest import running_lab
-from tests.browser.panel import Learner
+from tests.support.browser.panel import Learner
 
 AGAIN = "Start the incident again"
 REPLACE = """\

@@ -3,8 +3,8 @@
 import pytest
 
 from tests.browser.conftest import running_lab
-from tests.browser.panel import Learner
-from tests.notebooks.test_build_scheduler import MODEL
+from tests.course.exercises.test_build_scheduler import MODEL
+from tests.support.browser.panel import Learner
 
 
 @pytest.mark.slow

@@ -10,7 +10,7 @@ import pytest
 from labkit.practice.exam.definition import Exam
 from labkit.practice.exam.supervised import variant
 from tests.browser.conftest import running_lab
-from tests.browser.panel import Learner
+from tests.support.browser.panel import Learner
 
 CHAPTER = "notebooks/30-variables.ipynb"
 SHOP = "%docker run -d --init --name shop -e COLOR=blue -p 80 busybox"

@@ -19,7 +19,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import expect
 
-from tests.browser.audit import audit
+from tests.support.browser.audit import audit
 
 COURSE = 'id = "cs"\ntitle = "CS"\n[[weeks]]\nchapters = ["30-first"]\n'
 CELLS = """\

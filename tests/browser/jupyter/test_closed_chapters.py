@@ -10,7 +10,7 @@ from labkit.lessons.outline.lesson import read_lesson
 from labkit.records.course.files import chapter_document
 from labkit.records.labs.labs import all_labs
 from tests.browser.conftest import running_lab
-from tests.browser.panel import NOTEBOOK, Learner
+from tests.support.browser.panel import NOTEBOOK, Learner
 
 pytestmark = pytest.mark.slow
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.browser.test_terminal import Terminal
+from tests.browser.jupyter.test_terminal import Terminal
 
 SHOP = """%%compose up -d
 services:

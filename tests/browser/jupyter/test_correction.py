@@ -5,7 +5,7 @@ import shutil
 from labkit.lessons.progress.store import record_mark
 from labkit.records.course.course_directory import SOURCE, builtin_course
 from tests.browser.conftest import running_lab
-from tests.browser.panel import Learner
+from tests.support.browser.panel import Learner
 
 NAME = "07-volumes"
 COURSE = f"""id = "cs"

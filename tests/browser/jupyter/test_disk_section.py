@@ -3,7 +3,7 @@
 import pytest
 
 from tests.browser.conftest import running_lab
-from tests.browser.panel import Learner
+from tests.support.browser.panel import Learner
 
 
 @pytest.mark.slow

@@ -6,9 +6,9 @@ import pytest
 from playwright.sync_api import expect
 
 from labkit.base.polling import wait_until
-from tests.browser.audit import audit, low_contrast
 from tests.browser.conftest import TOKEN, running_lab
-from tests.browser.panel import LAPTOP, NOTEBOOK, Learner
+from tests.support.browser.audit import audit, low_contrast
+from tests.support.browser.panel import LAPTOP, NOTEBOOK, Learner
 
 pytestmark = pytest.mark.slow
 

@@ -3,9 +3,9 @@
 import pytest
 from playwright.sync_api import expect
 
-from tests.browser.explorer import BUTTON_IS_IN_SIGHT, PANEL, Explorer
-from tests.browser.explorer import workshop as running_workshop
-from tests.browser.views import wait_for_action
+from tests.support.browser.explorer import BUTTON_IS_IN_SIGHT, PANEL, Explorer
+from tests.support.browser.explorer import workshop as running_workshop
+from tests.support.browser.views import wait_for_action
 
 pytestmark = pytest.mark.slow
 

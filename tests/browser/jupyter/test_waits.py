@@ -8,7 +8,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.records.labs.labs import all_labs
 from tests.browser.conftest import running_lab
-from tests.browser.panel import NOTEBOOK, Learner
+from tests.support.browser.panel import NOTEBOOK, Learner
 
 CHAPTER = "notebooks/00-why-containers.ipynb"
 STARTING = """%docker run -d --name slow busybox sh -c 'echo "<b>unpacking</b>"; sleep 600'

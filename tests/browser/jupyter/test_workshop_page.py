@@ -11,9 +11,9 @@ from labkit.lessons.progress.store import (
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.lessons.tutor.questions import question_of
 from labkit.records.course.answers_directory import answers_of_copy
-from tests.browser.audit import audit
 from tests.browser.conftest import running_lab
-from tests.browser.panel import Learner
+from tests.support.browser.audit import audit
+from tests.support.browser.panel import Learner
 
 pytestmark = pytest.mark.slow
 

@@ -6,7 +6,7 @@ import pytest
 
 from labkit.base.polling import wait_until
 from tests.browser.conftest import TOKEN, running_lab
-from tests.browser.panel import NOTEBOOK, Learner
+from tests.support.browser.panel import NOTEBOOK, Learner
 
 pytestmark = pytest.mark.slow
 

@@ -7,7 +7,7 @@ import pytest
 
 from labkit.lessons.outline.lesson import BLANK, learners_form, read_lesson
 from labkit.records.course.files import chapter_document
-from tests.browser.views import show_details
+from tests.support.browser.views import show_details
 
 DOCUMENT = chapter_document("01")
 LESSON = read_lesson("01", DOCUMENT)

@@ -12,7 +12,7 @@ from labkit.records.course.course_directory import course_files
 from labkit.records.course.files import chapter_document
 from labkit.records.course.markup import source_of
 
-SCREENSHOTS = Path(__file__).parents[2] / "artifacts" / "chapters"
+SCREENSHOTS = Path(__file__).parents[3] / "artifacts" / "chapters"
 CHAPTERS = sorted(path.stem for path in (course_files() / "notebooks").glob("[0-9]*.ipynb"))
 INTENDED_TRACEBACK = 'File "/app/app.py"'  # chapter 00 shows a container that lacks a library
 SCROLLER = ".jp-NotebookPanel:not(.lm-mod-hidden) .jp-WindowedPanel-outer"

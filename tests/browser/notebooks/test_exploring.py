@@ -7,9 +7,9 @@ import pytest
 from labkit.instructor.authoring.course.walkthrough import is_broken
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from tests.browser.conftest import running_lab
-from tests.browser.explorer import CELL, IS_IDLE, PANEL, WORKSHOP, Explorer, workshop
-from tests.browser.panel import Learner
-from tests.notebooks.explorer import STALL
+from tests.support.browser.explorer import CELL, IS_IDLE, PANEL, WORKSHOP, Explorer, workshop
+from tests.support.browser.panel import Learner
+from tests.support.learners.explorer import STALL
 from tests.support.seed import SEED
 
 IS_AHEAD = f"""id => {{

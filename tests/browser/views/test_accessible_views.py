@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests.browser.audit import audit
+from tests.support.browser.audit import audit
 
 SETUP = [
     "docker run -d --name ax-web busybox sleep 1d",

@@ -10,10 +10,10 @@ from labkit.base.lab.paths import LabPaths
 from labkit.client import LabClient
 from labkit.client.shutdown import take_down
 from labkit.records.labs.labs import all_labs
-from tests.browser.audit import audit, smallest_text
 from tests.browser.conftest import running_lab
-from tests.browser.panel import Learner
-from tests.browser.views import choose, wait_for_action
+from tests.support.browser.audit import audit, smallest_text
+from tests.support.browser.panel import Learner
+from tests.support.browser.views import choose, wait_for_action
 
 pytestmark = pytest.mark.slow
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from tests.browser.views import show_details
+from tests.support.browser.views import show_details
 
 BUILD = """%%docker build -q -t {tag} -
 FROM busybox

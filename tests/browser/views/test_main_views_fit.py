@@ -6,9 +6,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from tests.browser.audit import audit
+from tests.support.browser.audit import audit
 
-CAPTURE = Path(__file__).parents[1] / "unit/views/overlay_recorded.json"
+CAPTURE = Path(__file__).parents[2] / "unit/views/overlay_recorded.json"
 NOTEBOOK_AREA_PX = 650
 
 SETUP = """%load_ext labkit

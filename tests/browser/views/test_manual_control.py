@@ -5,10 +5,10 @@ from itertools import cycle
 
 import pytest
 
-from tests.browser.audit import smallest_text
 from tests.browser.conftest import running_lab
-from tests.browser.panel import Learner
-from tests.browser.views import choose, drag, wait_for_action
+from tests.support.browser.audit import smallest_text
+from tests.support.browser.panel import Learner
+from tests.support.browser.views import choose, drag, wait_for_action
 
 CHAPTER = "notebooks/16-deployments.ipynb"
 RELABEL = (

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.browser.views import show_more
+from tests.support.browser.views import show_more
 
 POD = """%%kubectl apply -f -
 apiVersion: v1

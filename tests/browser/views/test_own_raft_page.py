@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.sim.own_raft.answers import MISTAKES
+from tests.unit.practice.raft.answers import MISTAKES
 
 
 @pytest.mark.slow

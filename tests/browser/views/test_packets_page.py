@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.browser.views import show_more
+from tests.support.browser.views import show_more
 
 CELLS = [
     "%load_ext labkit\n%lab chapter 08\n%docker network create shop",

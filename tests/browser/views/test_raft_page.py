@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from tests.browser.audit import audit, smallest_text
-from tests.browser.views import show_more
+from tests.support.browser.audit import audit, smallest_text
+from tests.support.browser.views import show_more
 
 
 @pytest.mark.slow

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.browser.audit import audit
-from tests.browser.test_main_views_fit import VIEWS
-from tests.browser.views import show_more
+from tests.browser.views.test_main_views_fit import VIEWS
+from tests.support.browser.audit import audit
+from tests.support.browser.views import show_more
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 LOAD = ROOT / "tests/unit/views/rollout_recorded.json"
 CELLS = {
     "timeline": "%explain docker run --rm busybox true",

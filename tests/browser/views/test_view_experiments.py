@@ -6,11 +6,11 @@ from playwright.sync_api import expect
 
 from labkit.lessons.outline.lesson import read_lesson
 from labkit.records.course.files import chapter_document
-from tests.browser.audit import audit, smallest_text
 from tests.browser.conftest import running_lab
-from tests.browser.panel import Learner
-from tests.browser.test_tutor_display import RUN
-from tests.browser.views import choose, show_details, show_more, wait_for_action
+from tests.browser.lessons.test_tutor_display import RUN
+from tests.support.browser.audit import audit, smallest_text
+from tests.support.browser.panel import Learner
+from tests.support.browser.views import choose, show_details, show_more, wait_for_action
 
 pytestmark = pytest.mark.slow
 CLEO = "%docker --context worker-2 run -d --name cleo --network shop busybox:1.38 sleep 1d"

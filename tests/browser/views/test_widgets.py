@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from playwright.sync_api import expect
 
-from tests.browser.audit import audit
-from tests.browser.views import show_details, show_more
+from tests.support.browser.audit import audit
+from tests.support.browser.views import show_details, show_more
 
 QUOTES = """%docker run -d --name quotes busybox \\
     sh -c 'i=0; while :; do i=$((i+1)); echo quote $i; sleep 0.3; done'"""

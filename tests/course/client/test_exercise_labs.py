@@ -21,10 +21,9 @@ from labkit.jupyter.server.workloads import lesson_workloads
 from labkit.lessons.checks.report import MIME_TYPE
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.records.labs.labs import all_labs
+from tests.course.conftest import ROOT, need_images, objects, over_unix_sockets, temporary_lab
+from tests.support.learners.imperfect_learner import fill_in, open_notebook
 from tests.support.seed import with_copy_seed
-
-from .conftest import ROOT, need_images, objects, over_unix_sockets, temporary_lab
-from .imperfect_learner import fill_in, open_notebook
 
 pytestmark = pytest.mark.namespaces
 EXERCISE = "exercises/07-volumes"

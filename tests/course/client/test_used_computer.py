@@ -10,9 +10,8 @@ import pytest
 from labkit.client import ensure_daemon
 from labkit.client.shutdown import take_down
 from labkit.records.course.editions import read_handouts
-
-from .conftest import ROOT
-from .kernel import Kernel
+from tests.course.conftest import ROOT
+from tests.support.learners.kernel import Kernel
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.usefixtures("lab")]
 BEGIN = "%load_ext labkit\n%lab begin 98-test"

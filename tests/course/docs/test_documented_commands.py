@@ -11,9 +11,8 @@ import pytest
 
 from labkit.grading.sandbox.temporary_lab import temporary_lab
 from labkit.views.examples import EXAMPLES
-
-from .conftest import ROOT, remove_everything
-from .kernel import Kernel
+from tests.course.conftest import ROOT, remove_everything
+from tests.support.learners.kernel import Kernel
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.clean_home]
 

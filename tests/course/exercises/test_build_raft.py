@@ -8,7 +8,7 @@ import pytest
 
 from labkit.grading.handin.instant import local_world, run_checks
 from labkit.lessons.checks.report import Report
-from tests.sim.own_raft.answers import EXERCISE, MISTAKES, SOLUTIONS, edited, model
+from tests.unit.practice.raft.answers import EXERCISE, MISTAKES, SOLUTIONS, edited, model
 
 pytestmark = [
     pytest.mark.slow,

@@ -15,9 +15,8 @@ from labkit.practice.scheduler.scenarios import SCENARIOS
 from labkit.practice.scheduler.stages import control_cluster, judge_stage
 from labkit.records.course.notebook_file import read_notebook
 from labkit.views.common.frames import still
-
-from .conftest import ROOT, temporary_lab
-from .imperfect_learner import LABKIT
+from tests.course.conftest import ROOT, temporary_lab
+from tests.support.learners.imperfect_learner import LABKIT
 
 pytestmark = pytest.mark.namespaces
 

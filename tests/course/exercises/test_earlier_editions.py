@@ -10,9 +10,8 @@ from labkit.grading.self_check import prepare_images
 from labkit.grading.submissions.discovery import find_submissions
 from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.editions import Editions, read_handouts
-
-from .conftest import ROOT, need_images
-from .test_chapters_and_exercises import factory  # noqa: F401  # a fixture
+from tests.course.conftest import ROOT, need_images
+from tests.course.test_chapters_and_exercises import factory  # noqa: F401  # a fixture
 
 EXERCISES = ROOT / "exercises"
 SAMPLE = ("07-volumes", "0.7")

@@ -10,11 +10,10 @@ from labkit.lessons.copy.copy_seed import SEED_FILE
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.incident import drill_of
+from tests.course.conftest import ROOT, need_images
+from tests.course.grading.handin.test_terminal_work import lesson_labs, own_lab  # noqa: F401  # fixtures
+from tests.support.learners.terminal_student import TerminalStudent
 from tests.support.seed import COPY_SEED, with_copy_seed
-
-from .conftest import ROOT, need_images
-from .terminal_student import TerminalStudent
-from .test_terminal_work import lesson_labs, own_lab  # noqa: F401  # fixtures
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.slow]
 

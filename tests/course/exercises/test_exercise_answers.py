@@ -9,9 +9,9 @@ from labkit.grading.runner import Grader
 from labkit.grading.self_check import prepare_images, unmet_needs
 from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.notebook_file import read_notebook
+from tests.course.test_chapters_and_exercises import factory  # noqa: F401  # a fixture
 
 from .recorded_answers import ANSWERS, checks_for, exercise_directory, notebook_of
-from .test_chapters_and_exercises import factory  # noqa: F401  # a fixture
 
 
 @pytest.mark.slow

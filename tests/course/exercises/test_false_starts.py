@@ -22,12 +22,11 @@ from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.incident import drill_of, evidence_key, evidence_of
 from labkit.practice.drills.incident_solution import repair_cells, script_cells
 from labkit.records.course.incident_files import VARIANTS_TABLE
+from tests.course.conftest import need_images
+from tests.course.grading.handin.test_terminal_work import lesson_labs, own_lab  # noqa: F401  # fixtures
 from tests.support.kustomize import need_kustomize_for
-
-from . import incidents
-from .conftest import need_images
-from .terminal_student import TerminalStudent
-from .test_terminal_work import lesson_labs, own_lab  # noqa: F401  # fixtures
+from tests.support.learners.terminal_student import TerminalStudent
+from tests.tools import incidents
 
 FALSE_STARTS = {}
 for path in sorted(Path(__file__).with_name("false_starts").glob("*.toml")):

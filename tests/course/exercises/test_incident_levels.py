@@ -10,9 +10,8 @@ from labkit.grading.self_check import prepare_images, unmet_needs
 from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.records.course.notebook_file import read_notebook
-
-from . import incidents
-from .test_chapters_and_exercises import factory  # noqa: F401  # a fixture
+from tests.course.test_chapters_and_exercises import factory  # noqa: F401  # a fixture
+from tests.tools import incidents
 
 each_exercise = pytest.mark.parametrize(
     "folder", incidents.EXERCISES, ids=lambda folder: folder.name
@@ -32,7 +31,7 @@ def test_an_exercise_ends_with_incidents_that_are_worth_two_fifths(folder):
 
 @each_exercise
 def test_a_solution_shows_the_commands_of_each_variant(folder):
-    advice = f"run: python -m tests.notebooks.incidents {folder.name[:2]}"
+    advice = f"run: python -m tests.tools.incidents {folder.name[:2]}"
     assert incidents.read_solution(folder) == incidents.with_worked_variants(folder), advice
 
 

@@ -2,10 +2,9 @@
 
 import pytest
 
+from tests.course.conftest import ROOT
+from tests.support.learners.student import attempt
 from tests.support.seed import SEED
-
-from .conftest import ROOT
-from .student import attempt
 
 SAMPLE = ("07",)
 PASTED = {

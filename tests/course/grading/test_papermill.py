@@ -9,8 +9,7 @@ import sys
 import pytest
 
 from labkit.records.course.notebook_file import notebook_text
-
-from .conftest import ROOT, remove_everything
+from tests.course.conftest import ROOT, remove_everything
 
 pytestmark = [pytest.mark.quick, pytest.mark.namespaces, pytest.mark.busybox]
 

@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-from .kernel import Kernel
+from tests.support.learners.kernel import Kernel
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.clean_home]
 

@@ -5,9 +5,8 @@ from unittest import mock
 
 import pytest
 
-from tests.wire.conftest import private_lab
-
-from .kernel import Kernel
+from tests.lab.conftest import private_lab
+from tests.support.learners.kernel import Kernel
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.clean_home]
 

@@ -8,9 +8,8 @@ import pytest
 
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.records.course.notebook_file import notebook_cell, notebook_text
+from tests.support.learners.kernel import Kernel
 from tests.support.seed import with_copy_seed
-
-from .kernel import Kernel
 
 pytestmark = pytest.mark.namespaces
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from .test_no_blame import open_chapter
+from tests.course.lessons.tutor.test_no_blame import open_chapter
 
 
 @pytest.mark.slow

@@ -2,9 +2,8 @@
 
 import pytest
 
+from tests.support.learners.explorer import explore_seeds, parts_with_views
 from tests.support.seed import SEED
-
-from .explorer import explore_seeds, parts_with_views
 
 pytestmark = pytest.mark.namespaces
 

@@ -6,9 +6,8 @@ import pytest
 
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.progress.store import parts_done
-
-from .learner import Learner
-from .terminal_learner import TerminalLearner
+from tests.support.learners.learner import Learner
+from tests.support.learners.terminal_learner import TerminalLearner
 
 # There is no identity, and each of these would break a commit, a push or the hook.
 SETTINGS = """\

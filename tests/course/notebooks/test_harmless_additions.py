@@ -7,9 +7,9 @@ import yaml
 
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.tutor.chapter_checks import load_lesson
+from tests.course.conftest import need_images
+from tests.support.learners.learner import Learner
 
-from .conftest import need_images
-from .learner import Learner
 from .test_learners_copy import CHAPTERS
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.slow]

@@ -8,11 +8,10 @@ import pytest
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.records.course.course_directory import course_files
 from labkit.records.course.markup import source_of
+from tests.course.conftest import need_images, with_tiers
+from tests.support.learners.kernel import Kernel
+from tests.support.learners.learner import Customer, Learner
 from tests.support.seed import SEED
-
-from .conftest import need_images, with_tiers
-from .kernel import Kernel
-from .learner import Customer, Learner
 
 pytestmark = pytest.mark.namespaces
 CHAPTERS = sorted((course_files() / "notebooks").glob("*.ipynb"))

@@ -8,8 +8,7 @@ from contextlib import closing
 import pytest
 
 from labkit.lessons.copy.learner_copy import copy_course
-
-from .test_own_lab import Tab
+from tests.course.instructor.authoring.test_own_lab import Tab
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.slow]
 

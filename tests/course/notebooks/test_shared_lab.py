@@ -17,10 +17,9 @@ from labkit.base.lab.paths import LabPaths
 from labkit.client import ownership
 from labkit.client.ownership import record, removal
 from labkit.records.course.markup import read_marks
-
-from .conftest import ROOT, need_images, over_unix_sockets, remove_everything
-from .decoys import Decoys, lab_api, names_in
-from .writes import Writes, trash
+from tests.course.conftest import ROOT, need_images, over_unix_sockets, remove_everything
+from tests.support.learners.decoys import Decoys, lab_api, names_in
+from tests.support.learners.writes import Writes, trash
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.slow, pytest.mark.clean_home]
 

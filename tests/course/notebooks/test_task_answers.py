@@ -8,9 +8,8 @@ import pytest
 from labkit.instructor.authoring.course.walkthrough import CORRECT, NOT_YET
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.outline.lesson import BLANK
-
-from .conftest import temporary_lab
-from .learner import Learner
+from tests.course.conftest import temporary_lab
+from tests.support.learners.learner import Learner
 
 ANSWERS = tomllib.loads(Path(__file__).with_name("task_answers.toml").read_text())
 

@@ -30,9 +30,8 @@ from labkit.views.overlay.selection import choose_capture
 from labkit.views.overlay.state import overlay_state
 from labkit.views.raft.picture import fetch_piece
 from labkit.views.raft.trace import RaftTrace
+from tests.course.conftest import remove_everything
 from tests.support.seed import SEED
-
-from .conftest import remove_everything
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.busybox, pytest.mark.clean_home]
 

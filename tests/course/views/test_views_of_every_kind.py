@@ -25,8 +25,8 @@ from labkit.base.errors import LabkitError
 from labkit.client import LabClient
 from labkit.views import VIEWS, make_view
 from labkit.views.choice import choose_view
+from tests.course.conftest import temporary_lab
 
-from .conftest import temporary_lab
 from .test_random_scenes import eventually
 
 pytestmark = [

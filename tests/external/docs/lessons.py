@@ -12,7 +12,7 @@ from labkit.instructor.authoring.course.machine_test import ModelAnswers
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.records.course.markup import source_of
 from labkit.records.course.notebook_file import read_notebook
-from tests.readme.reader import CLONE, EXERCISE, blocks
+from tests.external.docs.reader import CLONE, EXERCISE, blocks
 
 
 def run(kernel, source, cell_id=None):

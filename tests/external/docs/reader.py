@@ -1,4 +1,4 @@
-"""Follow README.md in a new clone, as its reader does: `python3 tests/readme/reader.py`.
+"""Follow README.md in a new clone, as its reader does: `python3 tests/external/docs/reader.py`.
 
 The commands are read from the file. Only `make test` is left out, and no variable is set.
 This writes into the home directory, so run it on a throwaway machine, or through test_readme.py.
@@ -14,7 +14,7 @@ import zipfile
 from contextlib import contextmanager
 from pathlib import Path
 
-CLONE = Path(__file__).resolve().parents[2]
+CLONE = Path(__file__).resolve().parents[3]
 README = (CLONE / "README.md").read_text(encoding="utf-8")
 EXERCISE = "07-volumes"
 
@@ -91,7 +91,7 @@ def main():
     with jupyterlab(make.splitlines()[0]) as copy:
         try:
             for lesson in ("chapter", "own_notebook", "tour", "hand_in"):
-                terminal(f"python -m tests.readme.lessons {lesson} '{copy}'")
+                terminal(f"python -m tests.external.docs.lessons {lesson} '{copy}'")
             terminal(sample)
             assert scores(CLONE / "sample-class/grades")["sample-right"][1] == "ok"
             assert float(terminal(papermill).splitlines()[-1]) == 10

@@ -13,9 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.rootless.as_user import ROOT, SYSTEM_PATH, USER, tracked_files
+from tests.support.project import project_files
+from tests.tools.rootless.as_user import ROOT, SYSTEM_PATH, USER
 
-pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.timeout(2400)]
 
 # How this machine reaches its package sources.
 MACHINE_SETTINGS = ("PIP_INDEX_URL", "PIP_CERT", "SSL_CERT_FILE", "http_proxy", "https_proxy")
@@ -39,7 +40,7 @@ def test_a_reader_follows_the_readme(place, reader):
     with tempfile.TemporaryDirectory(prefix="labkit-readme-", dir="/var/tmp") as directory:
         os.chmod(directory, 0o755)
         home = Path(directory, "home")
-        for name in tracked_files():
+        for name in project_files(ROOT):
             target = home / "labkit" / name
             target.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy2(ROOT / name, target)
@@ -47,11 +48,11 @@ def test_a_reader_follows_the_readme(place, reader):
         Path(directory, "ranges").write_text(f"{USER}:500000:65536\n" if place == "machine" else "")
         argv = ["unshare", "--mount", "sh", "-ec", NEW_MACHINE, directory]
         if place == "container":
-            argv += [sys.executable, "-m", "tests.rootless.confine"]
+            argv += [sys.executable, "-m", "tests.tools.rootless.confine"]
         if reader == "user":
             subprocess.run(["chown", "-R", f"{USER}:{USER}", home], check=True)
             argv += ["setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups"]
         environment = {name: os.environ[name] for name in MACHINE_SETTINGS if name in os.environ}
         environment |= {"HOME": str(home), "LANG": "C.UTF-8", "PATH": SYSTEM_PATH}
-        argv += ["python3", home / "labkit/tests/readme/reader.py"]
+        argv += ["python3", home / "labkit/tests/external/docs/reader.py"]
         assert subprocess.run(argv, cwd=ROOT, env=environment, check=False).returncode == 0

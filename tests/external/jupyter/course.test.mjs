@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Course } from "../../labkit/jupyter/labextension/modules/course.js";
+import { Course } from "../../../labkit/jupyter/labextension/modules/course.js";
 import {
   BUTTONS,
   isAvailable,
@@ -12,7 +12,7 @@ import {
   markOf,
   sectionsOnRoute,
   titleWithin,
-} from "../../labkit/jupyter/labextension/modules/panel_view.js";
+} from "../../../labkit/jupyter/labextension/modules/panel_view.js";
 
 const CHAPTER = "notebooks/07-volumes.ipynb";
 const EXERCISE = "exercises/07-volumes/07-volumes.ipynb";

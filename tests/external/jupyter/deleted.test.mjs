@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { DeletedCells } from "../../labkit/jupyter/labextension/modules/deleted.js";
+import { DeletedCells } from "../../../labkit/jupyter/labextension/modules/deleted.js";
 
 function lesson() {
   const given = [..."abcd"].map((id) => ({ id, cell_type: "code", source: id }));

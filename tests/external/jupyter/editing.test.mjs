@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 
-import { nextColumn } from "../../labkit/jupyter/labextension/modules/editor.js";
-import { parseWritefile, typeOf } from "../../labkit/jupyter/labextension/modules/languages.js";
+import { nextColumn } from "../../../labkit/jupyter/labextension/modules/editor.js";
+import { parseWritefile, typeOf } from "../../../labkit/jupyter/labextension/modules/languages.js";
 
 for (const [source, type] of [
   ["%%writefile web/Dockerfile\nFROM busybox", "text/x-dockerfile"],

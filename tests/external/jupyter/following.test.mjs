@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { distanceToResult } from "../../labkit/jupyter/labextension/modules/result_in_sight.js";
-import { PressFilter } from "../../labkit/views/common/presses.js";
+import { distanceToResult } from "../../../labkit/jupyter/labextension/modules/result_in_sight.js";
+import { PressFilter } from "../../../labkit/views/common/presses.js";
 
 const box = (top, bottom) => ({ top, bottom });
 const FRAME = box(0, 500);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 
-import { serializeSaves, waitForSaves } from "../../labkit/jupyter/labextension/modules/save_queue.js";
+import { serializeSaves, waitForSaves } from "../../../labkit/jupyter/labextension/modules/save_queue.js";
 
 test("a save waits for the previous one, and runs even if that failed", async () => {
   const saves = [];

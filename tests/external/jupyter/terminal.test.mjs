@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { readableOutput } from "../../labkit/jupyter/labextension/modules/terminal.js";
+import { readableOutput } from "../../../labkit/jupyter/labextension/modules/terminal.js";
 
 test("an ended terminal keeps its colours, and loses titles and cursor movements", () => {
   assert.equal(readableOutput("\x1b]0;title\x07\x1b[2J\x1b[?25l\x1b[31mred\x1b[0m\r\n"), "\x1b[31mred\x1b[0m");

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { RunningCell } from "../../labkit/jupyter/labextension/modules/waits.js";
+import { RunningCell } from "../../../labkit/jupyter/labextension/modules/waits.js";
 
 const message = (id, type, content) => ({ header: { msg_type: type }, parent_header: { msg_id: id }, content });
 const input = (id, code) => message(id, "execute_input", { code });

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-SOURCE = Path(__file__).parents[2] / "native"
+SOURCE = Path(__file__).parents[3] / "native"
 TARGETS = Path(__file__).with_name("fuzz")
 
 RUNS = {"frames": 30_000, "spec": 50_000, "log": 500, "path": 1000}

@@ -8,7 +8,9 @@ from pathlib import Path
 
 import pytest
 
-SOURCE = Path(__file__).parents[2] / "native"
+pytestmark = pytest.mark.long
+
+SOURCE = Path(__file__).parents[3] / "native"
 
 
 @pytest.fixture(scope="module")

@@ -6,10 +6,10 @@ import sys
 import pytest
 
 from labkit.lessons.tutor.chapter_checks import load_lesson
-from tests.online.internet import ROOT, mock_internet
-from tests.real_tools.__main__ import NOT_RUN
-from tests.real_tools.swarm import CHAPTERS
-from tests.real_tools.targets import DOCKER, KUBERNETES, missing, parts_on
+from tests.support.online.internet import ROOT, mock_internet
+from tests.support.real_tools.__main__ import NOT_RUN
+from tests.support.real_tools.swarm import CHAPTERS
+from tests.support.real_tools.targets import DOCKER, KUBERNETES, missing, parts_on
 
 
 def walks():
@@ -20,7 +20,6 @@ def walks():
                 yield target, lesson.number
 
 
-@pytest.mark.slow
 @pytest.mark.root
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(("target", "number"), list(walks()))
@@ -28,18 +27,17 @@ def test_predictions_and_solutions_hold(target, number):
     if reason := missing(target):
         pytest.skip(reason)
     with mock_internet() as internet:
-        output = internet.run(sys.executable, "-m", "tests.real_tools", target, number)
+        output = internet.run(sys.executable, "-m", "tests.support.real_tools", target, number)
     skip_if_incomplete(output)
 
 
-@pytest.mark.slow
 @pytest.mark.root
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("number", CHAPTERS)
 def test_predictions_and_solutions_hold_on_a_real_swarm(number):
     if reason := missing(DOCKER):
         pytest.skip(reason)
-    command = ["unshare", "--net", sys.executable, "-m", "tests.real_tools.swarm", number]
+    command = ["unshare", "--net", sys.executable, "-m", "tests.support.real_tools.swarm", number]
     result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stdout + result.stderr
     skip_if_incomplete(result.stdout)

@@ -16,7 +16,7 @@ import pytest
 from .conftest import ROOT, run
 from .test_image import RUN_CHAPTER
 
-pytestmark = [pytest.mark.platforms, pytest.mark.slow, pytest.mark.timeout(3600)]
+pytestmark = pytest.mark.timeout(3600)
 
 COMPILER = "aarch64-linux-gnu-gcc"
 QEMU = "qemu-system-aarch64"

@@ -12,7 +12,7 @@ import pytest
 
 from .conftest import ROOT, run
 
-pytestmark = pytest.mark.platforms
+pytestmark = pytest.mark.long
 
 _COMMON = "-O2 -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3 -fstack-protector-strong"
 _COMMON += " -fstack-clash-protection -fno-omit-frame-pointer -Wformat -Werror=format-security"

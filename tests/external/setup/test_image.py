@@ -24,9 +24,9 @@ import pytest
 
 from labkit.base.polling import wait_until
 
-pytestmark = [pytest.mark.platforms, pytest.mark.slow, pytest.mark.root, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.root, pytest.mark.timeout(3600)]
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 # Podman's default runtime, crun, refuses a machine with hybrid cgroups.
 PODMAN = ("podman", "--runtime=runc")
 BASE_IMAGE = "localhost/labkit-test-base"

@@ -18,7 +18,7 @@ from tests.support.kernel_connection import DESCRIBE_CONNECTION, protection_of
 
 from .conftest import ROOT, lab_variables, run
 
-pytestmark = [pytest.mark.platforms, pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 
 LAUNCHERS = ("labkit.jupyter.server.launch", "jupyterlab")
 # Jupyter writes its record just before it listens.

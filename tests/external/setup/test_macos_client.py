@@ -15,8 +15,6 @@ import yaml
 
 from .conftest import ROOT, lab_variables, run
 
-pytestmark = [pytest.mark.platforms, pytest.mark.slow]
-
 NOTEBOOK = r"""
 import os, select, signal, socket, sys, sysconfig
 from IPython.core.interactiveshell import InteractiveShell

@@ -13,7 +13,7 @@ import pytest
 
 from .conftest import ROOT, lab_variables, run, run_chapters
 
-pytestmark = [pytest.mark.platforms, pytest.mark.namespaces]
+pytestmark = [pytest.mark.long, pytest.mark.namespaces]
 
 CHAPTERS = ("01", "12", "15")
 resolutions = pytest.mark.parametrize("resolution", ["highest", "lowest-direct"])

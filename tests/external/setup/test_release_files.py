@@ -12,7 +12,7 @@ from labkit import __version__
 
 from .conftest import ROOT, run, run_chapters
 
-pytestmark = [pytest.mark.platforms, pytest.mark.slow, pytest.mark.timeout(1800)]
+pytestmark = pytest.mark.timeout(1800)
 
 
 def pip_install(folder: Path, requirement: str, **variables: str) -> Path:

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { flightsMarkup, progressOf } from "../../labkit/views/raft/flights.js";
-import { Trace } from "../../labkit/views/raft/rafttrace.js";
+import { flightsMarkup, progressOf } from "../../../labkit/views/raft/flights.js";
+import { Trace } from "../../../labkit/views/raft/rafttrace.js";
 
 const event = (step, kind, fields) => ({ step, kind, t_ns: step * 10, node: 1, state: {}, detail: {}, ...fields });
 const piece = (...events) => ({ meta: {}, base: { 1: { term: 1, role: "follower" } }, events });

@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from .conftest import private_lab
+from tests.lab.conftest import private_lab
 
 
 def test_status_waits_for_a_busy_daemon() -> None:

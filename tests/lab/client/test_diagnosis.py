@@ -21,9 +21,9 @@ from labkit.client.diagnosis.diagnose import diagnose, failure_of
 from labkit.commands.advice.docker import advise_on_docker
 from labkit.commands.advice.exam_mode import pause_advice, resume_advice
 from labkit.views import render_static
+from tests.lab.conftest import Lab, private_lab
 
 from . import connection_cases as cases
-from .conftest import Lab, private_lab
 from .connection_cases import check
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.busybox]

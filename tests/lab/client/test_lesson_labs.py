@@ -29,9 +29,8 @@ from labkit.commands.lab.reset import reset_labs
 from labkit.lessons.copy.open_course import start_lab
 from labkit.lessons.tutor.journal import ChapterJournal, journal_path
 from labkit.records.labs.labs import all_labs, lab_of
-
-from .conftest import need_docker
-from .pod_kit import need_kernel
+from tests.lab.conftest import need_docker
+from tests.lab.daemon.uml.pod_kit import need_kernel
 
 pytestmark = pytest.mark.namespaces
 

@@ -17,13 +17,12 @@ from labkit.base.polling import wait_until
 from labkit.client import LabClient, ownership
 from labkit.client.ownership import helm, lab_objects
 from labkit.client.ownership.lab_guard import LabGuard
-from tests.notebooks.decoys import succeed as learner
-from tests.notebooks.decoys import terminal as run
-from tests.notebooks.writes import Writes, restore_all, trash
+from tests.lab.conftest import Lab, private_lab
+from tests.support.learners.decoys import succeed as learner
+from tests.support.learners.decoys import terminal as run
+from tests.support.learners.writes import Writes, restore_all, trash
 
-from .conftest import Lab, private_lab
-
-pytestmark = pytest.mark.namespaces
+pytestmark = [pytest.mark.slow, pytest.mark.namespaces]
 
 CHAPTER = "chapter:07"
 SLEEP = "--stop-timeout 0 busybox sleep 1d"

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from tests.wire.conftest import private_lab
+from tests.lab.conftest import private_lab
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.root]
 

@@ -18,9 +18,8 @@ from labkit.lessons.checks.checklist import row_of
 from labkit.lessons.checks.testbed import open_testbed
 from labkit.records.course.notebook_file import read_notebook
 from labkit.views.namespaces.picture import picture
-
-from .conftest import ROOT, Lab, private_lab
-from .test_learner_programs import program_cgroups, world_of
+from tests.lab.conftest import ROOT, Lab, private_lab
+from tests.lab.daemon.labkitd.test_learner_programs import program_cgroups, world_of
 
 EXERCISE = ROOT / "exercises/build-runtime"
 STAGES = {definition.stage: definition for definition in load_checks(EXERCISE)}

@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from tests.system.grading.test_grade_command import exercise, hand_in, run, table
+from tests.lab.grading.test_grade_command import exercise, hand_in, run, table
 
 from . import tiny
 

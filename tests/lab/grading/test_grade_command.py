@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from labkit.instructor.gradebook.grade_cli import main
-from tests.system.grading.conftest import namespaces_missing
+from tests.lab.grading.conftest import namespaces_missing
 
 from . import tiny
 

@@ -6,8 +6,8 @@ import sys
 import pytest
 
 from labkit.records.course.notebook_file import notebook_cell, notebook_text
-from tests.online.internet import mock_internet
-from tests.online.servers import SERVER_ADDRESS
+from tests.support.online.internet import mock_internet
+from tests.support.online.servers import SERVER_ADDRESS
 
 pytestmark = [pytest.mark.root, pytest.mark.user_namespaces, pytest.mark.slow]
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from labkit.grading.reports.result import Result
-from tests.system.grading.tiny import RIGHT
+from tests.lab.grading.tiny import RIGHT
 
 pytestmark = pytest.mark.namespaces
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from labkit.cli import main
-from tests.system.grading.test_grade_command import (
+from tests.lab.grading.test_grade_command import (
     exercise,
     hand_in,
     pytestmark,

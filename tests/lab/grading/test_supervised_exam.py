@@ -23,7 +23,7 @@ from labkit.practice.exam.definition import Exam
 from labkit.practice.exam.supervised import variant
 from labkit.records.course.notebook_file import notebook_cell, notebook_text
 from labkit.records.exam_journal import JOURNAL
-from tests.notebooks.test_false_starts import write_exercise
+from tests.course.exercises.test_false_starts import write_exercise
 
 pytestmark = [
     pytest.mark.namespaces,

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from labkit.daemon.http.certificates import Authority
-from tests.online.internet import mock_internet
-from tests.online.servers import HOSTS
-from tests.online.test_course_images import lock_of, mirror
+from tests.lab.host.offline.test_course_images import lock_of, mirror
+from tests.support.online.internet import mock_internet
+from tests.support.online.servers import HOSTS
 
 pytestmark = [
     pytest.mark.root,

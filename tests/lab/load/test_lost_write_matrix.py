@@ -2,10 +2,10 @@
 
 import pytest
 
-from tests.wire.conftest import private_lab
-from tests.wire.lost_writes.cases import CASES
-from tests.wire.lost_writes.deployment import deployed, start_cluster
-from tests.wire.lost_writes.matrix import is_correct, load, score
+from tests.lab.conftest import private_lab
+from tests.lab.load.lost_writes.cases import CASES
+from tests.lab.load.lost_writes.deployment import deployed, start_cluster
+from tests.lab.load.lost_writes.matrix import is_correct, load, score
 
 pytestmark = [pytest.mark.slow, pytest.mark.namespaces, pytest.mark.timeout(1200)]
 

@@ -7,9 +7,9 @@ import subprocess
 
 import pytest
 
-from tests.wire.conftest import private_lab
-from tests.wire.lost_writes.deployment import labkit
-from tests.wire.survival import LABKIT
+from tests.lab.conftest import private_lab
+from tests.lab.load.lost_writes.deployment import labkit
+from tests.lab.load.survival import LABKIT
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.timeout(300)]
 

@@ -8,10 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.differential import recording
-from tests.differential.survival import RECORDED, play
+from tests.lab.conftest import private_lab
+from tests.lab.daemon.swarm.test_docker_services import until
+from tests.support.differential import recording
+from tests.support.differential.survival import RECORDED, play
 
-from .conftest import private_lab
 from .survival import (
     CASES,
     LABKIT,
@@ -23,7 +24,6 @@ from .survival import (
     disturb,
     labkit,
 )
-from .test_docker_services import until
 
 pytestmark = [pytest.mark.slow, pytest.mark.namespaces, pytest.mark.timeout(600)]
 

@@ -1,12 +1,12 @@
 """A simulated learner in Chromium, on a laptop's screen, whose moves nobody has scripted.
 
-    python -m tests.browser.explorer [PART...] [--seeds FIRST-LAST] [--verbose]
+    python -m tests.support.browser.explorer [PART...] [--seeds FIRST-LAST] [--verbose]
 
 A seed jumps to some step of a part. It then clicks anything in a view or on a card, presses keys
 with or without waiting, skips and repeats cells, reloads the page, and resumes a stopped lab. After
 each move, `Explorer.inspect` looks for what a learner must never meet.
 
-Without a PART such as 11.4, the seeds go round the workshop. tests/notebooks/explorer.py needs no
+Without a PART such as 11.4, the seeds go round the workshop. learners/explorer.py needs no
 browser, and follows each part to its end.
 """
 
@@ -29,8 +29,8 @@ from labkit.client.shutdown import take_down
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.records.labs.labs import all_labs
 from tests.browser.conftest import running_browser, running_lab
-from tests.browser.lab_objects import differences
-from tests.browser.panel import Learner
+from tests.support.browser.lab_objects import differences
+from tests.support.browser.panel import Learner
 
 WORKSHOP = ["11.4", "13.1", "16.1", "12.2", "04.2", "01.3", "00.1", "01.2", "15.1", "01.1", "00.2"]
 MOVES = 8

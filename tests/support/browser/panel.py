@@ -1,7 +1,7 @@
 """JupyterLab with the course panel, on a laptop's screen."""
 
-from tests.browser.audit import audit
 from tests.browser.conftest import ARTIFACTS, TOKEN, Page
+from tests.support.browser.audit import audit
 
 NOTEBOOK = "window.jupyterapp.shell.currentWidget.content"
 IS_HELD = "({model}) => model.outputs.toJSON().some(({metadata}) => metadata?.labkit?.held)"

@@ -9,8 +9,8 @@ from typing import Any
 import nbformat
 from PIL import Image, ImageDraw, ImageFont
 
-from tests.browser.views import wait_for_action
-from tests.browser.workbench import NOTEBOOK, Workbench
+from tests.support.browser.views import wait_for_action
+from tests.support.browser.workbench import NOTEBOOK, Workbench
 
 # A git host shows the README about 850 pixels wide, so a larger window would be illegible.
 WIDTH, HEIGHT, CAPTION_HEIGHT = 1040, 640, 44

@@ -17,10 +17,10 @@ from labkit.lessons.outline.lesson import Step, read_lesson
 from labkit.lessons.tutor.questions import read_question
 from labkit.lessons.tutor.why_question import why_html
 from labkit.records.course.files import chapter_document
-from tests.browser.test_tutor_display import RUN
-from tests.browser.workbench import NOTEBOOK, Workbench, save_picture
+from tests.browser.lessons.test_tutor_display import RUN
+from tests.support.browser.workbench import NOTEBOOK, Workbench, save_picture
 
-INTRODUCTION = """<!-- Written by `make screenshots`. To change the text, edit the chapter. -->
+INTRODUCTION = """<!-- Written by tests/browser/screenshots.py. To change it, edit the chapter. -->
 
 # {part.title}
 

@@ -1,4 +1,4 @@
-"""Compare labkit with Docker Engine: `make diff-docker`, or python -m tests.differential.
+"""Compare labkit with Docker Engine: python -m tests.support.differential --verbose
 
 The same command lines go to both engines through the real client, the same requests to both APIs.
 Compared are exit codes, output without what differs between any two runs (ids, times, sizes),
@@ -19,9 +19,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from labkit.base.version import DOCKER_API_VERSION
-from tests.differential.compare import plain, shape
-from tests.differential.engines import Answer, Engine, engines, missing
-from tests.differential.scenarios import API, SCENARIOS, SENTENCES
+from tests.support.differential.compare import plain, shape
+from tests.support.differential.engines import Answer, Engine, engines, missing
+from tests.support.differential.scenarios import API, SCENARIOS, SENTENCES
 
 REASONS = Path(__file__).with_name("reasons.json")
 _API_VERSION = f"v{DOCKER_API_VERSION}"

@@ -3,7 +3,7 @@
 The cases are the corpus of the unit tests and seeded mutations of it. An answer holds the verdict
 and, for Compose, the values of the resolved project that the mutation changed.
 
-`python -m tests.differential.compose_files` compares labkit with the client 29 and Compose 5, and
+Run as a module, this compares labkit with the client 29 and Compose 5, and
 needs no engine. tests/unit/commands/compose_file/test_as_compose.py compares it with the recording.
 """
 
@@ -23,8 +23,8 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-from tests.differential import recording
-from tests.differential.engines import Answer, own_client
+from tests.support.differential import recording
+from tests.support.differential.engines import Answer, own_client
 from tests.unit.commands.compose_file.file_corpus import CORPUS, ENVIRONMENT
 
 RECORDED = Path(__file__).with_name("recorded_compose_files.json")

@@ -3,8 +3,8 @@
 An answer holds the verdict, the build checks, the steps, the image's configuration and history, and
 the files that differ from the base image, with their owners and modes.
 
-`python -m tests.differential.dockerfiles` compares labkit with Docker Engine, and needs its
-buildx in DOCKER_CONFIG. tests/wire/test_buildkit.py compares labkit with the recording.
+`python -m tests.support.differential.dockerfiles` compares labkit with Docker Engine, and needs its
+buildx in DOCKER_CONFIG. test_buildkit.py compares labkit with the recording.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from tests.differential import recording
-from tests.differential.engines import engines, missing, own_client
+from tests.support.differential import recording
+from tests.support.differential.engines import engines, missing, own_client
 
 __all__ = [
     "INTENDED",

@@ -26,7 +26,7 @@ from labkit.commands.surface import BufferSurface
 
 __all__ = ["Answer", "Engine", "docker_engine", "engines", "missing", "own_client"]
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 _START_S = 120.0
 
 

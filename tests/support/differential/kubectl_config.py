@@ -1,6 +1,6 @@
 """`kubectl config` compared with the real client: its output, its status and the files afterwards.
 
-`python -m tests.differential.kubectl_config KUBECTL` records the answers of that program.
+`python -m tests.support.differential.kubectl_config KUBECTL` records the answers of that program.
 """
 
 from __future__ import annotations

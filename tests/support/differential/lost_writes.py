@@ -1,7 +1,7 @@
-"""Run the Kubernetes cases of tests/wire/lost_writes on another cluster, and print their results.
+"""Run the Kubernetes cases of tests/lab/load/lost_writes on another cluster.
 
-    python -m tests.differential.lost_writes save images.tar    # then load these onto its nodes
-    python -m tests.differential.lost_writes run KUBECONFIG [--only PATTERN]
+    python -m tests.support.differential.lost_writes save images.tar    # load these onto its nodes
+    python -m tests.support.differential.lost_writes run KUBECONFIG [--only PATTERN]
 
 KUBECONFIG names a throw-away cluster with a default StorageClass. Outside the lab, labkit cannot
 kill a container, so each case gets `delete`. Compare the lines with that row of the lab's results.
@@ -15,10 +15,10 @@ import re
 import tempfile
 from pathlib import Path
 
-from tests.wire.conftest import private_lab
-from tests.wire.lost_writes.cases import CASES, REQUESTS
-from tests.wire.lost_writes.deployment import labkit, namespace
-from tests.wire.lost_writes.matrix import load, score
+from tests.lab.conftest import private_lab
+from tests.lab.load.lost_writes.cases import CASES, REQUESTS
+from tests.lab.load.lost_writes.deployment import labkit, namespace
+from tests.lab.load.lost_writes.matrix import load, score
 
 STORES = ("postgres:17", "redis:8", "nginx:1.28")
 IN_KUBERNETES = {name: case for name, case in CASES.items() if case.application != "guestbook"}

@@ -15,7 +15,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from tests.differential.engines import Engine, remove_cgroups, wait_for_engine
+from tests.support.differential.engines import Engine, remove_cgroups, wait_for_engine
 
 SUBNET = "192.168.77"
 _SWITCH = "ip link add switch up type bridge && echo && read end"

@@ -1,9 +1,9 @@
 """Compare the results of `load --disturb` on a cluster with those recorded on a real one.
 
-    python -m tests.differential.survival KUBECONFIG [--only PATTERN] [--record]
+    python -m tests.support.differential.survival KUBECONFIG [--only PATTERN] [--record]
 
 KUBECONFIG names a throw-away cluster, the lab's or a real one, with the two nodes kube-1 and kube-2
-and the images of tests/wire/survival. Record only on an idle machine: a real kube-proxy's delay
+and the images of tests/lab/load/survival. Record only on an idle machine: a real kube-proxy's delay
 grows with the load. The recording is from Kubernetes 1.34.3 with kube-proxy in iptables mode.
 """
 
@@ -17,8 +17,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.differential import recording
-from tests.wire.survival import CASES, LABKIT, OPTIONS, Case
+from tests.lab.load.survival import CASES, LABKIT, OPTIONS, Case
+from tests.support.differential import recording
 
 RECORDED = Path(__file__).with_name("recorded_survival.json")
 DISTURBANCES = "delete,drain,rollout"

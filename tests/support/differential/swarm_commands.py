@@ -3,9 +3,9 @@
 The cases are the lines of swarm_commands.txt and seeded mixtures of its flags. An answer holds the
 exit status, the output, and every value that changed in the specs of the swarm's objects.
 
-`python -m tests.differential.swarm_commands` compares labkit with Docker Engine, under the real
+Run as a module, this compares labkit with Docker Engine, under the real
 client and under labkit's. With `--public`, it deploys stack files instead.
-tests/wire/test_swarm_recorded.py compares labkit's client and engine with the recording.
+test_swarm_recorded.py compares labkit's client and engine with the recording.
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from tests.differential import recording
-from tests.differential.compare import plain
-from tests.differential.compose_files import projects
-from tests.differential.engines import Answer, Engine, engines, missing, own_client
+from tests.support.differential import recording
+from tests.support.differential.compare import plain
+from tests.support.differential.compose_files import projects
+from tests.support.differential.engines import Answer, Engine, engines, missing, own_client
 
 RECORDED = Path(__file__).with_name("recorded_swarm_commands.json")
 MUTATIONS = 60

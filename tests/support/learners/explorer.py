@@ -1,6 +1,6 @@
 """A simulated learner whose moves nobody has scripted.
 
-    python -m tests.notebooks.explorer [PART...] [--seeds FIRST-LAST] [--verbose]
+    python -m tests.support.learners.explorer [PART...] [--seeds FIRST-LAST] [--verbose]
 
 Before each step of a part, a seed decides whether the learner takes some of the actions that the
 views offer, repeats a cell or skips one. Then they do what the page says. A walk fails if a wait
@@ -37,8 +37,8 @@ from labkit.records.course.course_panel import PANEL_CELL
 from labkit.records.course.markup import source_of
 from labkit.records.course.notebook_file import read_document
 from labkit.records.labs.labs import lab_of
+from tests.course.conftest import ROOT, temporary_lab
 
-from .conftest import ROOT, temporary_lab
 from .kernel import Kernel
 
 WIDGET = "application/vnd.jupyter.widget-view+json"

@@ -1,11 +1,11 @@
 """One imperfect learner takes the route `short` in one home, with its exercises and with drills.
 
-    python -m tests.notebooks.imperfect_learner [--seed N] [--verbose] [ITEM...]
+    python -m tests.support.learners.imperfect_learner [--seed N] [--verbose] [ITEM...]
 
 An item is chapter:NN, chapter:NN.P (up to that part), exercise:NN or drill:TOPIC. The seed decides
 where the learner makes a typo, tries an answer first, uses a terminal or %%bash, skips a cell,
 opens a second tab, restarts, or has the kernel or the lab killed. The exit status is 1 if anything
-was refused or lost. As root, tests/rootless/as_user.py runs this as an ordinary user.
+was refused or lost. As root, tests/tools/rootless/as_user.py runs this as an ordinary user.
 """
 
 import argparse
@@ -32,9 +32,9 @@ from labkit.lessons.progress.store import parts_done
 from labkit.practice.drills.drill import choose_drill
 from labkit.records.course.course_config import load_course
 from labkit.records.course.markup import source_of
+from tests.course.conftest import ROOT, clients, temporary_lab
 from tests.support.seed import with_copy_seed
 
-from .conftest import ROOT, clients, temporary_lab
 from .kernel import Kernel
 from .learner import Learner
 

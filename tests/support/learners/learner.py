@@ -1,6 +1,6 @@
 """A simulated learner, who works through a copy of a chapter in a real kernel as people do.
 
-    python -m tests.notebooks.learner NN [--seed N] [--part P] [--plain] [--verbose]
+    python -m tests.support.learners.learner NN [--seed N] [--part P] [--plain] [--verbose]
 
 The answers come from the checks file. A seed decides their order, and when the learner
 adds a cell, reruns or skips one, interrupts, restarts the kernel or stops the lab.
@@ -31,8 +31,8 @@ from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.progress.store import parts_done
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.records.labs.labs import is_enabled, lab_of
+from tests.course.conftest import ROOT, clients, temporary_lab
 
-from .conftest import ROOT, clients, temporary_lab
 from .kernel import Kernel
 from .shops import use_shops, world_of
 
@@ -87,7 +87,8 @@ class Learner(Walkthrough):
             [
                 *self.problems,
                 f"steps: {'; '.join(self.actions)}",
-                f"to repeat: python -m tests.notebooks.learner {self.lesson.number} {options}",
+                "to repeat: python -m tests.support.learners.learner "
+                f"{self.lesson.number} {options}",
             ]
         )
 

@@ -1,6 +1,6 @@
 """A student who gives model answers, with drafts, edits, overlaps, pauses, mistakes and restarts.
 
-    python -m tests.notebooks.messy_student FIRST_SEED COUNT
+    python -m tests.support.learners.messy_student FIRST_SEED COUNT
 
 A seed selects a small task and the mess around it. Several seeds share a sitting: one lab, one
 notebook, one timeline and one hand-in. The exit status is 1 if Hand in ever differs from Check.
@@ -22,8 +22,8 @@ import nbformat
 from labkit.base.polling import wait_until
 from labkit.client.shutdown import take_down
 from labkit.records.course.notebook_file import notebook_cell, notebook_text
+from tests.course.conftest import temporary_lab
 
-from .conftest import temporary_lab
 from .imperfect_learner import open_notebook
 from .terminal_student import TerminalStudent, shell_setup, type_script
 

@@ -1,6 +1,6 @@
 """A simulated student, who solves a released exercise with ordinary bad habits.
 
-    python -m tests.notebooks.student NN... [--seeds 1,2,3] [-v]
+    python -m tests.support.learners.student NN... [--seeds 1,2,3] [-v]
 
 The student puts back what the warnings of `%check` name, and checks once more, because that code
 may stand above a cell that it needs. If the mark is still lower than `%check`, handing in must show
@@ -33,8 +33,8 @@ from labkit.instructor.authoring.exercise.release import release_exercise
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.report import MIME_TYPE
 from labkit.records.course.seed_cell import with_seed
+from tests.course.conftest import ROOT, temporary_lab
 
-from .conftest import ROOT, temporary_lab
 from .kernel import Kernel
 
 HABITS = ("paste", "terminal", "overwrite", "delete", "move", "markdown")

@@ -18,8 +18,8 @@ from labkit.jupyter.magics.grammar import substitute_text
 from labkit.lessons.checks.report import MIME_TYPE
 from labkit.lessons.recording.command_line import CommandLine
 from labkit.records.labs.labs import all_labs
+from tests.course.conftest import ROOT
 
-from .conftest import ROOT
 from .imperfect_learner import open_notebook
 
 PROGRAMS = {"compose": "docker compose", "host": "labkit host", "lab": "labkit"}

@@ -7,12 +7,12 @@ import subprocess
 import sys
 from collections import Counter
 
-from tests.online.images import PUBLISHED
-from tests.online.internet import GATEWAY, mock_internet
+from tests.support.online.images import PUBLISHED
+from tests.support.online.internet import GATEWAY, mock_internet
 
 
 def main():
-    parser = argparse.ArgumentParser(prog="python -m tests.online", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m tests.support.online", description=__doc__)
     parser.add_argument("--image", action="append", choices=PUBLISHED, help="offer only these")
     parser.add_argument("--resolver", default=GATEWAY, help="the name server's address")
     parser.add_argument("--pull-limit", type=int, default=100, help="answer 429 after so many")

@@ -10,8 +10,8 @@ from datetime import UTC, datetime, timedelta
 
 from labkit.daemon.http.certificates import Authority
 from labkit.daemon.http.tls import Subject, tls_context
-from tests.online.internet import GATEWAY
-from tests.online.servers import HOSTS, SERVER_ADDRESS
+from tests.support.online.internet import GATEWAY
+from tests.support.online.servers import HOSTS, SERVER_ADDRESS
 
 
 class _Handler(socketserver.StreamRequestHandler):

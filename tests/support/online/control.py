@@ -1,7 +1,7 @@
 """Control the mock internet from a command that runs behind it, as any user.
 
-python -m tests.online.control [cut | connect | pull_limit=N | bytes_per_s=N | blocked_host=HOST
-                                | move_tags | list_age_days=N]
+python -m tests.support.online.control [cut | connect | pull_limit=N | bytes_per_s=N
+                                       | blocked_host=HOST | move_tags | list_age_days=N]
 
 Without an argument it prints the pulls, bytes and requests so far, as JSON.
 """

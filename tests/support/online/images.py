@@ -25,10 +25,10 @@ from labkit.host.image.tar.writer import TarWriter
 from labkit.host.offline.catalog import Catalog
 from labkit.host.offline.standins.common import PATH
 from labkit.records.course.image_lock import LOCK_NAME, read_lock
-from tests.online.cache import APK_KEY_NAME
+from tests.support.online.cache import APK_KEY_NAME
 
 HERE = Path(__file__).resolve().parent
-ROOT = HERE.parents[1]
+ROOT = HERE.parents[2]
 LOCK = ROOT / "notebooks" / LOCK_NAME
 PUBLISHED = tomllib.loads((HERE / "published.toml").read_text())
 OCI = "application/vnd.oci.image."

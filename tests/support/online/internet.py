@@ -24,11 +24,11 @@ from pathlib import Path
 from labkit.base.linux.syscalls import CLONE_NEWNET, setns
 from labkit.daemon.http.tls import Subject, tls_context
 from labkit.records.course.image_lock import LOCK_NAME, format_lock, read_lock
-from tests.online.cache import Cache
-from tests.online.control import SOCKET_VARIABLE
-from tests.online.images import LOCK, PUBLISHED, ROOT, build_image
-from tests.online.packages import DEBIAN, build_packages, debian_archive
-from tests.online.servers import HOSTS, SERVER_ADDRESS, DNSHandler, Hub, WebServer
+from tests.support.online.cache import Cache
+from tests.support.online.control import SOCKET_VARIABLE
+from tests.support.online.images import LOCK, PUBLISHED, ROOT, build_image
+from tests.support.online.packages import DEBIAN, build_packages, debian_archive
+from tests.support.online.servers import HOSTS, SERVER_ADDRESS, DNSHandler, Hub, WebServer
 
 GATEWAY, MACHINE_ADDRESS = "192.0.2.1", "192.0.2.2"
 NETWORK_SETTINGS = re.compile(

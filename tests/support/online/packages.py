@@ -28,8 +28,8 @@ from labkit.host.offline.package_index.node import NodeIndex
 from labkit.host.offline.standins.apk_packages import pack
 from labkit.lessons.toolbox.samples import SAMPLES
 from labkit.records.course.image_lock import read_lock
-from tests.online.cache import APK_KEY_NAME
-from tests.online.images import LOCK, major_version, tar_of
+from tests.support.online.cache import APK_KEY_NAME
+from tests.support.online.images import LOCK, major_version, tar_of
 
 PYPI, PYPI_FILES = "pypi.org", "files.pythonhosted.org"
 ALPINE, DEBIAN, NPM = "dl-cdn.alpinelinux.org", "deb.debian.org", "registry.npmjs.org"

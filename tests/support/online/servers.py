@@ -16,7 +16,7 @@ import dns.message
 import dns.rcode
 import dns.rrset
 
-from tests.online import packages
+from tests.support.online import packages
 
 REGISTRY, AUTH, CDN = "registry-1.docker.io", "auth.docker.io", "production.cloudflare.docker.com"
 HOSTS = (REGISTRY, AUTH, CDN, *packages.HOSTS)

@@ -7,34 +7,34 @@ from __future__ import annotations
 
 import contextlib
 import zlib
-from collections import Counter
 from pathlib import Path
 
 import pytest
 from xdist.scheduler import LoadFileScheduling
 from xdist.workermanage import WorkerController
 
-from tests.plugins.durations import read_table
-from tests.plugins.tiers import keep_only
+from tests.support.plugins.tiers import file_of, keep_only
+from tests.support.record import read_record
 
-NOTEBOOKS = "tests/notebooks/"
+COURSE = "tests/course/"
 INDEPENDENT = (
-    NOTEBOOKS,
-    "tests/browser/test_every_chapter.py",
-    "tests/faults/test_courses.py",
-    "tests/faults/test_engine.py",
-    "tests/real_tools/",
-    "tests/wire/test_drills_across_a_stop.py",
-    "tests/wire/test_lost_write_matrix.py",
-    "tests/wire/test_pod.py::test_a_chapter_runs",
+    COURSE,
+    "tests/browser/notebooks/test_every_chapter.py",
+    "tests/lab/lessons/copy/test_write_faults.py",
+    "tests/lab/daemon/docker_host/test_write_faults.py",
+    "tests/external/docs/",
+    "tests/external/notebooks/",
+    "tests/lab/practice/drills/test_drills_across_a_stop.py",
+    "tests/lab/load/test_lost_write_matrix.py",
+    "tests/lab/daemon/uml/test_pod.py::test_a_chapter_runs",
 )
 """Where each test is a unit."""
 GROUPS = {
-    "tests/system/grading/test_course_commands.py": 6,
-    "tests/wire/test_drills.py": 16,
-    "tests/wire/test_incidents.py": 12,
-    "tests/wire/test_lazy_repairs.py": 12,
-    "tests/wire/test_project.py": 8,
+    "tests/lab/grading/test_course_commands.py": 6,
+    "tests/lab/practice/drills/test_drills.py": 16,
+    "tests/lab/practice/drills/test_incidents.py": 12,
+    "tests/lab/practice/drills/test_lazy_repairs.py": 12,
+    "tests/lab/practice/project/test_project.py": 8,
 }
 """The number of units in each file whose independent tests would take one worker too long."""
 TEARDOWN_TIMEOUT_S = 120
@@ -43,7 +43,7 @@ TEARDOWN_TIMEOUT_S = 120
 def unit_of(nodeid: str) -> str:
     if nodeid.startswith(INDEPENDENT):
         return nodeid
-    file = nodeid.partition("::")[0]
+    file = file_of(nodeid)
     if file in GROUPS:
         return f"{file}:{zlib.crc32(nodeid.encode()) % GROUPS[file]}"
     return file
@@ -130,15 +130,13 @@ def pytest_make_collect_report(collector: pytest.Collector):
 
 def _sort_longest_first(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Order the files so that no worker is left alone with a long one at the end."""
-    wall_s, tier = Counter(), config.getoption("tier")
-    for row in read_table(config.rootpath):
-        if tier is None or row["tier"] in tier.split(","):
-            wall_s[row["file"]] += float(row["wall_s"])
+    tiers = config.getoption("tier")
+    seconds = {file: entry.seconds(tiers) for file, entry in read_record(config.rootpath).items()}
 
     def position(item: pytest.Item) -> tuple[bool, float, str]:
-        file = item.nodeid.partition("::")[0]
-        # The notebooks stay together, because they share a lab with its images.
-        return not file.startswith(NOTEBOOKS), -wall_s[file], file
+        file = file_of(item.nodeid)
+        # The course's tests stay together, because they share a lab with its images.
+        return not file.startswith(COURSE), -seconds.get(file, 0), file
 
     items.sort(key=position)
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-LIST = "tests/skips.toml"
+LIST = "tests/support/skips.toml"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

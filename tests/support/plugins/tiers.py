@@ -1,27 +1,47 @@
-"""A pytest plugin that divides the tests into three tiers.
+"""A pytest plugin that divides the tests into tiers, and selects by tier or by a plan.
 
-quick   `make test`
-long    `.ci/run`, after the quick tier
-slow    `make test-every-part`, and some of them `make test-release`
+quick     `make test`
+long      `.ci/run`, after the quick tier
+release   `make test-release`, after those two
+slow      `make test-release ARGS=--all`, which the nightly workflow runs
 
-tiers.toml gives each file its tier, and a marker with a tier's name moves single tests.
-Without `--tier`, pytest selects tests as usual.
+A test's directory gives its tier, unless the test, its class or its module has a marker with a
+tier's name. Without `--tier` or `--plan`, pytest selects tests as usual.
 """
 
 from __future__ import annotations
 
-import tomllib
+import json
+import re
 from functools import cache
 from pathlib import Path
 
 import pytest
 
-TIERS = ("slow", "quick", "long")
-"""In the order of precedence, for a test with several markers."""
+TIERS = ("quick", "long", "release", "slow")
+DEFAULT_TIERS = {
+    "unit": "quick",
+    "lab": "long",
+    "course": "long",
+    "browser": "long",
+    "external": "slow",
+}
+_PRECEDENCE = ("release", "slow", "quick", "long")
+"""For a test with markers on both its function and its parameter."""
+_ABOUT_LESSONS = ("tests/course/", "tests/browser/", "tests/external/notebooks/")
+_LESSON = re.compile(r"[\[/-](\d\d(?=-[a-z]|(?:\.\d+)?\])|build-[a-z]+)")
+_MODULE_MARKER = re.compile(rf"(?m)^pytestmark = [^=]*?\bmark\.({'|'.join(TIERS)})\b")
+
+
+def tier_list(text: str) -> list[str]:
+    if not set(text.split(",")) <= set(TIERS):
+        raise ValueError(text)
+    return text.split(",")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--tier", choices=(*TIERS, "quick,long"), help="run only these tests")
+    parser.addoption("--tier", type=tier_list, help=f"some of {','.join(TIERS)}")
+    parser.addoption("--plan", type=Path, help="a JSON list of [file, tier, lesson] to run")
     parser.addoption(
         "--retry",
         action="store_true",
@@ -29,41 +49,56 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
-@cache
-def listed_tiers(root: Path) -> dict[Path, str]:
-    """Return the tier of each file and directory that tiers.toml names."""
-    lists = tomllib.loads((root / "tests/tiers.toml").read_text())
-    return {root / "tests" / name: tier for tier, names in lists.items() for name in names}
+def file_of(nodeid: str) -> str:
+    return nodeid.partition("::")[0]
 
 
-@cache
-def tier_of_file(path: Path, root: Path) -> str:
-    listed = listed_tiers(root)
-    for candidate in (path, *path.parents):
-        if candidate in listed:
-            return listed[candidate]
-    return "long"
+def lesson_of(nodeid: str) -> str:
+    """Return the lesson that a test's parameters name, such as `07` for `test[07-volumes]`."""
+    match = _LESSON.search(nodeid.partition("::")[2])
+    return match[1] if match and nodeid.startswith(_ABOUT_LESSONS) else ""
 
 
 def tier_of(item: pytest.Item) -> str:
-    markers = {marker.name for marker in item.iter_markers()}
-    for tier in TIERS:
-        if tier in markers:
-            return tier
-    return tier_of_file(item.path, item.config.rootpath)
+    for node in item.iter_parents():
+        markers = {marker.name for marker in node.own_markers}
+        for tier in _PRECEDENCE:
+            if tier in markers:
+                return tier
+    return DEFAULT_TIERS[item.nodeid.split("/")[1]]
+
+
+def possible_tiers(root: Path, file: str) -> set[str]:
+    """Return the tiers that a file's tests may have, without the cost of importing it."""
+    text = (root / file).read_text(encoding="utf-8")
+    tiers = {tier for tier in TIERS if f"mark.{tier}" in text}
+    if "with_tiers(" in text:
+        tiers.add("release")
+    if not _MODULE_MARKER.search(text):
+        tiers.add(DEFAULT_TIERS[file.split("/")[1]])
+    return tiers
+
+
+@cache
+def _read_plan(path: Path) -> dict[str, set[tuple[str, str | None]]]:
+    """Return each file's tiers and lessons. The lesson None stands for all."""
+    plan = {}
+    for file, tier, lesson in json.loads(path.read_text()):
+        plan.setdefault(file, set()).add((tier, lesson))
+    return plan
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Spare a tier the import of files that have no test for it."""
-    tier = config.getoption("tier")
-    if tier in (None, "slow") or not collection_path.match("test_*.py"):
+    """Spare a run the import of files that have no test for it."""
+    tiers, plan = config.getoption("tier"), config.getoption("plan")
+    if not (tiers or plan) or not collection_path.match("test_*.py"):
         return None
-    for name in tier.split(","):
-        if tier_of_file(collection_path, config.rootpath) == name:
-            return None
-        if f"mark.{name}" in collection_path.read_text(encoding="utf-8"):
-            return None
-    return True
+    file = str(collection_path.relative_to(config.rootpath))
+    if plan and file not in _read_plan(plan):
+        return True
+    if tiers and possible_tiers(config.rootpath, file).isdisjoint(tiers):
+        return True
+    return None
 
 
 def keep_only(config: pytest.Config, items: list[pytest.Item], selected: list[pytest.Item]) -> None:
@@ -72,9 +107,16 @@ def keep_only(config: pytest.Config, items: list[pytest.Item], selected: list[py
     items[:] = selected
 
 
+def _is_planned(item: pytest.Item, plan: Path) -> bool:
+    planned, tier = _read_plan(plan).get(file_of(item.nodeid), ()), tier_of(item)
+    return (tier, None) in planned or (tier, lesson_of(item.nodeid)) in planned
+
+
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if tier := config.getoption("tier"):
-        keep_only(config, items, [item for item in items if tier_of(item) in tier.split(",")])
+    if tiers := config.getoption("tier"):
+        keep_only(config, items, [item for item in items if tier_of(item) in tiers])
+    if plan := config.getoption("plan"):
+        keep_only(config, items, [item for item in items if _is_planned(item, plan)])
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:

@@ -5,7 +5,7 @@
 
 pytest moves into a new network namespace before it starts its workers. Where that is impossible it
 stays on the machine's network, and the report's header gives the reason.
-`python -m tests.plugins.uplink COMMAND...` runs another command on such a network.
+`python -m tests.support.plugins.uplink COMMAND...` runs another command on such a network.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from labkit.base.linux.privileges import is_administrator
 from labkit.base.linux.syscalls import CLONE_NEWNET, setns, unshare
 from labkit.host.isolation.outbound import TOOLS
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 SETTING_VARIABLES = re.compile(r"(?i)(pip|uv|npm|conda|mamba)_.*")
 SETTING_FILES = {
     "/etc": ("pip.conf", "xdg/pip/pip.conf", "apt/*.list", "apt/*.txt", "apt/sources.list.d/*",
@@ -65,7 +65,7 @@ def obstacle(config: pytest.Config) -> str:
         return "--machine-network was given"
     if "MOCK_INTERNET" in os.environ:
         return "it is the mock internet"
-    if all("tests/platforms" in argument for argument in config.args):
+    if all("tests/external/setup" in argument for argument in config.args):
         return "the platform tests download from many servers"
     if not is_administrator() or not shutil.which("ip"):
         return "one of their own needs root with CAP_SYS_ADMIN, and iproute2"

@@ -24,11 +24,11 @@ from labkit.client import inherited, proxy_bypass
 from tests.support import campus
 
 LESSON_TESTS = (
-    "browser/test_course_panel.py",
-    "browser/test_instructor.py",
-    "notebooks",
-    "system/grading/test_papermill_marks.py",
-    "system/grading/test_supervised_exam.py",
+    "browser/jupyter/test_course_panel.py",
+    "browser/instructor/test_instructor.py",
+    "course",
+    "lab/grading/test_papermill_marks.py",
+    "lab/grading/test_supervised_exam.py",
     "unit/jupyter/test_lesson_terminals.py",
 )
 CONTEXT = "office"
@@ -97,7 +97,7 @@ def used_home(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[UsedHome | None]:
     """The home of a module, whose other fixtures may start kernels and servers."""
-    places = [Path(__file__).parents[1] / name for name in LESSON_TESTS]
+    places = [Path(__file__).parents[2] / name for name in LESSON_TESTS]
     is_used = any(map(request.path.is_relative_to, places))
     if not is_used or request.node.get_closest_marker("clean_home"):
         yield None

@@ -36,15 +36,19 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "alone: needs or uses all cores; no other test runs with it")
 
 
-@pytest.hookimpl(optionalhook=True, tryfirst=True)
-def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
+def workers_for(*, is_busy: bool) -> int:
+    """Unit tests, a browser and User-Mode Linux each keep a core busy. Other tests with a lab wait
+    for timers for at least a third of the time."""
     workers = usable_cores()
-    has_browser = any("tests/browser" in argument for argument in config.args)
-    # Unit tests, a browser and User-Mode Linux each keep a core busy. Other tests with a lab wait
-    # for timers for at least a third of the time.
-    if not (config.getoption("tier") == "quick" or has_browser or is_confined()):
+    if not (is_busy or is_confined()):
         workers += workers // 2
     return min(workers, MAX_WORKERS)
+
+
+@pytest.hookimpl(optionalhook=True, tryfirst=True)
+def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
+    has_browser = any("tests/browser" in argument for argument in config.args)
+    return workers_for(is_busy=config.getoption("tier") == ["quick"] or has_browser)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)  # before the test's time limit starts

@@ -1,6 +1,6 @@
 """Work through a chapter once on the real tools, and compare each outcome with the chapter's.
 
-python -m tests.online python -m tests.real_tools {docker,kubernetes} NN [--verbose]
+python -m tests.support.online python -m tests.support.real_tools {docker,kubernetes} NN [--verbose]
 """
 
 import argparse
@@ -16,9 +16,9 @@ from labkit.instructor.authoring.course.kernel import Kernel
 from labkit.instructor.authoring.course.walkthrough import SKIPPED, Walkthrough
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.tutor.chapter_checks import load_lesson
-from tests.differential.engines import ROOT, docker_engine
-from tests.online.control import is_behind_mock
-from tests.real_tools.targets import (
+from tests.support.differential.engines import ROOT, docker_engine
+from tests.support.online.control import is_behind_mock
+from tests.support.real_tools.targets import (
     DOCKER,
     KUBERNETES,
     START_CLUSTER,
@@ -49,7 +49,7 @@ class RealWalk(Walkthrough):
     def use_real_clients(self):
         shown = self.kernel.run(
             f"import sys; sys.path.insert(0, {str(ROOT)!r})\n"
-            f"from tests.real_tools import clients; clients.{REAL_CLIENTS[self.target]}()"
+            f"from tests.support.real_tools import clients; clients.{REAL_CLIENTS[self.target]}()"
         )
         assert not shown.errors, shown.text
 
@@ -108,7 +108,9 @@ def main():
     parser.add_argument("--verbose", "-v", action="store_true", help="print every cell's output")
     args = parser.parse_args()
     if not is_behind_mock():
-        parser.error("run it under `python -m tests.online`: dockerd changes its network's rules")
+        parser.error(
+            "run it under `python -m tests.support.online`: dockerd changes its network's rules"
+        )
     if reason := missing(args.target):
         parser.error(reason)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that dockerd is still stopped

@@ -1,4 +1,4 @@
-"""A labkitd whose nodes run Docker Engine: `python -m tests.real_tools.docker_nodes`.
+"""A labkitd whose nodes run Docker Engine: `python -m tests.support.real_tools.docker_nodes`.
 
 The lab still provides the nodes' network, the faults, the captures and the load. The engines and
 the swarm are real, and `labkit raft` shows what their logs say.
@@ -20,8 +20,8 @@ from labkit.cluster.raft.quorum import majority
 from labkit.daemon.__main__ import main
 from labkit.daemon.controlplane.client import decode_response
 from labkit.daemon.nodes.node import Node
-from tests.differential.engines import Engine, remove_cgroups, wait_for_engine
-from tests.differential.real_swarm import form_swarm, power_off, prepare_node
+from tests.support.differential.engines import Engine, remove_cgroups, wait_for_engine
+from tests.support.differential.real_swarm import form_swarm, power_off, prepare_node
 
 
 def copy_images(source, target):

@@ -1,6 +1,6 @@
 """Work through a chapter once on a real Swarm of several Docker Engines, with the real client.
 
-unshare --net python -m tests.real_tools.swarm NN [--parts 1 2] [--verbose]
+unshare --net python -m tests.support.real_tools.swarm NN [--parts 1 2] [--verbose]
 """
 
 import argparse
@@ -16,10 +16,10 @@ from pathlib import Path
 
 from labkit.instructor.authoring.course.kernel import Kernel
 from labkit.lessons.copy.learner_copy import copy_course
-from tests.differential.engines import ROOT, Engine, missing, wait_for_engine
-from tests.real_tools.__main__ import NOT_RUN, RealWalk
-from tests.real_tools.docker_nodes import copy_images
-from tests.real_tools.targets import DOCKER
+from tests.support.differential.engines import ROOT, Engine, missing, wait_for_engine
+from tests.support.real_tools.__main__ import NOT_RUN, RealWalk
+from tests.support.real_tools.docker_nodes import copy_images
+from tests.support.real_tools.targets import DOCKER
 
 CHAPTERS = ("11", "12", "13", "14")
 # These read the lab's own managers and overlays, or its ports on the machine.
@@ -101,7 +101,13 @@ def lab_with_docker_nodes(directory):
         "LABKIT_LESSON_LABS": "off",
         "LABKIT_OFFLINE": "images",
     }
-    command = [sys.executable, "-m", "tests.real_tools.docker_nodes", "--log-level", "error"]
+    command = [
+        sys.executable,
+        "-m",
+        "tests.support.real_tools.docker_nodes",
+        "--log-level",
+        "error",
+    ]
     with subprocess.Popen(command, env=environment, cwd=ROOT) as daemon:
         try:
             wait_for_engine(directory / "run" / "docker.sock", daemon)

@@ -4,7 +4,7 @@ import shutil
 import subprocess
 
 from labkit.base.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
-from tests.differential import engines
+from tests.support.differential import engines
 
 DOCKER, KUBERNETES = "docker", "kubernetes"
 START_CLUSTER = "%lab kube start"

@@ -1,13 +1,13 @@
 """Run a command in a copy of this tree, as an ordinary user with subordinate IDs.
 
-    as_user.py [--one-id | --root] [--cgroup-v2 | --confined] [NETWORK] [--directory DIR] COMMAND...
+    python3 -m tests.tools.rootless.as_user [OPTION...] COMMAND...
 
 Root starts it. The machine's accounts do not change: the user is `nobody`, and /etc/subuid and
 /etc/subgid are replaced in a private mount namespace. The network namespace has only loopback.
 With --downloads it is the machine's, because the daemon builds some stand-in images from Debian's
 packages; pasta and slirp4netns are then left off PATH, so that containers stay without a way out.
 With --router, those packages come through the router of plugins/uplink.py, with a search domain.
-With --online, the command runs behind the mock internet of tests/online; with --internet, on the
+With --online, the command runs behind the mock internet; with --internet, on the
 machine's network, where it pulls from Docker Hub itself.
 That user may be unable to read this clone or root's Python, so the copy is installed with the
 system's Python in DIR, where it is kept for the next run.
@@ -28,7 +28,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.support.project import project_files
+
+ROOT = Path(__file__).resolve().parents[3]
 USER = 65534
 SYSTEM_PATH = "/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin"
 PASSED_ON = ("LABKIT_OFFLINE", "LABKIT_KUBE_BINARIES", "LABKIT_TEST_SEED")
@@ -87,15 +89,9 @@ exec systemd-run --user --scope --quiet "$@"
 """
 
 
-def tracked_files():
-    listing = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
-    names = subprocess.check_output(listing, cwd=ROOT, text=True).split("\0")
-    return sorted(name for name in names if (ROOT / name).is_file())
-
-
 def install(tree):
     """Update the copy in `tree`, and install it again if its compiled parts have changed."""
-    names = tracked_files()
+    names = project_files(ROOT)
     manifest, stamp = tree / ".files", tree / ".venv/.installed"
     for name in set(manifest.read_text().splitlines() if manifest.exists() else ()) - set(names):
         (tree / name).unlink(missing_ok=True)
@@ -178,6 +174,7 @@ def main():
     args = parse_arguments()
     user = 0 if args.root else USER
     os.umask(0o022)
+    os.environ.setdefault("ONLINE_CACHE", str(ROOT / "build/online"))  # and not the copy's
     tree = args.directory / "tree"
     tree.mkdir(parents=True, exist_ok=True)
     install(tree)
@@ -209,23 +206,23 @@ def main():
             environment.pop("LABKIT_OFFLINE", None)
         elif args.router:
             script += OPEN_TAP + SEARCH_DOMAIN
-            machine = [python, "-m", "tests.plugins.uplink"]
+            machine = [python, "-m", "tests.support.plugins.uplink"]
         elif not args.downloads:
             script += "ip link set lo up\n" + (MOCK_NETWORK if args.mock_network else "")
             namespaces.append("--net")
         if args.cgroup_v2:
             environment["XDG_RUNTIME_DIR"] = f"/run/user/{USER}"
             script, command = script + DELEGATE, ["sh", "-ec", SESSION, "sh", *command]
-            machine = [python, "-m", "tests.rootless.uml"]
+            machine = [python, "-m", "tests.tools.rootless.uml"]
             machine += [f"--directory={args.directory}", *(["--network"] * args.downloads)]
         env = ["env", "-i", *(f"{name}={value}" for name, value in environment.items())]
         if args.online:
-            machine = [python, "-m", "tests.online"]
+            machine = [python, "-m", "tests.support.online"]
             # `env -S` expands these variables, which the mock sets, before it clears the others.
             env[1] = "-S-i " + " ".join(f"{name}=${{{name}}}" for name in MOCK_INTERNET_VARIABLES)
         unshare = ["unshare", *namespaces, "sh", "-ec", script + 'exec "$@"', directory]
         setpriv = ["setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups"]
-        confine = [python, "-m", "tests.rootless.confine"] if args.confined else []
+        confine = [python, "-m", "tests.tools.rootless.confine"] if args.confined else []
         argv = [*machine, *env, *unshare, *confine, *setpriv, *command]
         # The command receives Ctrl-C too, and needs the time to stop its labs.
         signal.signal(signal.SIGINT, lambda *_: None)

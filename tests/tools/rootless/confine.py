@@ -1,4 +1,4 @@
-"""`python -m tests.rootless.confine COMMAND...`: run a command as in an ordinary container.
+"""`python -m tests.tools.rootless.confine COMMAND...`: run a command as in an ordinary container.
 
 Root starts it, on x86-64. The command has Docker's default capabilities, and a seccomp filter
 refuses namespaces and mounts. Unlike a container, it still sees this machine's files and processes.

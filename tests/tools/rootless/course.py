@@ -1,6 +1,6 @@
 """Run chapters, reference solutions, rehearsals, milestones and drills as this user.
 
-    python -m tests.rootless.course [--no-stand-ins] [--verbose] [ITEM...]
+    python -m tests.tools.rootless.course [--no-stand-ins] [--verbose] [ITEM...]
 
 An item is chapter:NN, solution:NN, rehearsal:NN, milestone:N, drill or containers. Without its
 number, it stands for all of that kind; the last two may be followed by a colon and an expression of
@@ -38,12 +38,12 @@ from labkit.practice.project.milestones import MILESTONES
 from labkit.records.course.course_config import load_course
 from labkit.records.course.markup import source_of
 from labkit.records.labs.labs import all_labs
-from tests.notebooks.conftest import ROOT, clients, remove_everything, temporary_lab
-from tests.notebooks.kernel import Kernel
-from tests.notebooks.learner import Learner
-from tests.online.control import control, is_behind_mock
-from tests.plugins.scheduling import shard
-from tests.plugins.skips import LIST, is_listed
+from tests.course.conftest import ROOT, clients, remove_everything, temporary_lab
+from tests.support.learners.kernel import Kernel
+from tests.support.learners.learner import Learner
+from tests.support.online.control import control, is_behind_mock
+from tests.support.plugins.scheduling import shard
+from tests.support.plugins.skips import LIST, is_listed
 
 LOG = logging.getLogger(__name__)
 LABKIT = (sys.executable, "-m", "labkit.cli")
@@ -148,8 +148,8 @@ def pytest(path, expression):
 
 IN_THE_LAB = {kind.__name__: kind for kind in (chapter, workshop, solution, rehearsal, milestone)}
 TEST_FILES = {
-    "drill": "tests/wire/test_drills.py",
-    "containers": "tests/rootless/test_containers.py",
+    "drill": "tests/lab/practice/drills/test_drills.py",
+    "containers": "tests/lab/daemon/docker_host/test_rootless_containers.py",
 }
 
 

@@ -1,6 +1,6 @@
 """Check that a rootless container resolves a name and reaches a server outside the lab.
 
-    as_user.py --mock-network python -m tests.rootless.outbound
+    as_user.py --mock-network python -m tests.tools.rootless.outbound
 
 Both servers are mocks in a private network namespace. As on Ubuntu, /etc/resolv.conf names a stub
 resolver on loopback, which containers cannot reach. pasta and slirp4netns are checked in turn.
@@ -19,7 +19,7 @@ import dns.message
 import dns.rrset
 
 from labkit.host.isolation.outbound import TOOLS
-from tests.rootless.as_user import MOCK_ADDRESS, link_programs
+from tests.tools.rootless.as_user import MOCK_ADDRESS, link_programs
 
 
 class Mirror(http.server.BaseHTTPRequestHandler):

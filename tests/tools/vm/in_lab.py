@@ -1,4 +1,4 @@
-"""Run a command as root on an ordinary user's lab host: `python tests/vm/in_lab.py COMMAND…`.
+"""Run a command as root on an ordinary user's lab host: `python tests/tools/vm/in_lab.py COMMAND…`.
 
 Most people have no root: their containers are started by a daemon that is root of a user namespace
 and no more, in a scope that systemd delegated to it. Here tests that need root stand in its place.

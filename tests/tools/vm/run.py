@@ -1,4 +1,4 @@
-"""`make test-vm`: what only a kernel like Debian's own can prove, on that kernel, under QEMU.
+"""What only a kernel like Debian's own can prove, on that kernel, under QEMU.
 
 Here are IPsec, cgroup v2 with every controller, AppArmor, systemd and what it delegates to user
 sessions: what a student's laptop has and the machine that runs the other tests may not. The machine
@@ -7,7 +7,7 @@ and thrown away after every run. Without hardware virtualization it is emulated,
 slower.
 
     run.py                          as root, as an ordinary user with delegation, as root of his lab
-    run.py tests/system             the same three with these tests instead of the chosen ones
+    run.py tests/lab                the same three with these tests instead of the chosen ones
     run.py --as user -- PATH …      only that, and only these tests
     run.py --as lab -- PATH …       as the root of that user's lab: there tests that need root run
     run.py --command 'uname -a'     something else altogether
@@ -35,21 +35,24 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-TOP = HERE.parent.parent
+TOP = HERE.parents[2]
 FORMAT = "1"
 """Part of the cache's key: changed when what is built changes in a way its inputs do not show."""
 PROOFS = {
     "root": (
-        "tests/system/host/network/test_ipsec.py",
-        "tests/system/host/isolation/test_apparmor.py",
-        "tests/system/host/isolation/test_cgroup_v2.py",
+        "tests/lab/host/network/test_ipsec.py",
+        "tests/lab/host/isolation/test_apparmor.py",
+        "tests/lab/host/isolation/test_cgroup_v2.py",
     ),
     "user": (
-        "tests/system/host/machine/test_delegation.py",
-        "tests/system/host/machine/test_sub_ids.py",
-        "tests/system/host/oci/test_oci_rootless.py",
+        "tests/lab/host/isolation/machine/test_delegation.py",
+        "tests/lab/host/isolation/machine/test_sub_ids.py",
+        "tests/lab/host/isolation/oci/test_oci_rootless.py",
     ),
-    "lab": ("tests/system/host/isolation/test_cgroup_v2.py", "tests/escape/test_known_escapes.py"),
+    "lab": (
+        "tests/lab/host/isolation/test_cgroup_v2.py",
+        "tests/lab/host/isolation/escapes/test_known_escapes.py",
+    ),
 }
 """What other machines may have to skip, by who runs it."""
 USER = "student"
@@ -213,7 +216,9 @@ def machine(*, rebuild: bool) -> Machine:
     if instance.image.exists():
         return instance
     if os.geteuid() != 0:
-        raise Refused("the virtual machine has to be built once by root: sudo make test-vm")
+        raise Refused(
+            "the virtual machine has to be built once by root: sudo make test-release ARGS=vm"
+        )
     for program in ("debootstrap", "mke2fs"):
         if shutil.which(program) is None:
             raise Refused(f"{program} is missing: apt-get install {' '.join(apt_packages())}")
@@ -465,7 +470,7 @@ def main(arguments: Sequence[str]) -> int:
                 return ["bash", "-c", options.command]
             return pytest_words(options.tests or PROOFS[account], options.marks)
 
-        inside = ["python", "tests/vm/in_lab.py", *words("lab")]
+        inside = ["python", "tests/tools/vm/in_lab.py", *words("lab")]
         delegated = "" if options.stock else " with delegation"
         runs = [
             (user, title, COMMAND.format(words=shlex.join(argv)))

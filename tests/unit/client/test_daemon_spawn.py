@@ -18,6 +18,8 @@ from labkit.base.lab.paths import LabPaths
 from labkit.client import ensure_daemon, is_daemon_running
 from labkit.client.spawn import run_module
 
+pytestmark = pytest.mark.long
+
 PYTHON = sys.executable  # the tests put something else in its place
 # A stand-in for `python -m labkit.daemon`: notes its pid, then answers every ping.
 SERVING = """

@@ -17,6 +17,8 @@ from labkit.client import ownership
 from labkit.client.ownership import OwnershipEntry, record
 from labkit.client.ownership.guard import interrupt_deferred
 
+pytestmark = pytest.mark.long
+
 OWNER = "chapter:07"
 WRITER = """
 import sys

@@ -21,7 +21,7 @@ from labkit.client.trash import notice
 from labkit.client.trash.files import FileTrash
 from labkit.records.course.course_copy import MARK
 from labkit.records.labs.trash import KEPT_BYTES
-from tests.notebooks.writes import restore_all, trash
+from tests.support.learners.writes import restore_all, trash
 
 OWNER = "chapter:09"
 DAY_S = 86400

@@ -10,6 +10,8 @@ from hypothesis import strategies as st
 
 from labkit.cluster.linearizability import Operation, Register, check, check_keys
 
+pytestmark = pytest.mark.long
+
 
 def write(value: int, called: int, returned: int | None, key: str = "k") -> Operation:
     return Operation(called, key, "write", value, called, returned)

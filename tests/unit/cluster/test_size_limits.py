@@ -23,6 +23,8 @@ from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.nodes.kubernetes import KubernetesManager
 from tests.support.memory_store import MemoryStore
 
+pytestmark = pytest.mark.long
+
 TYPO = 3_000_000
 MODES = [{"Replicated": {"Replicas": TYPO}}, {"ReplicatedJob": {"MaxConcurrent": TYPO}}]
 SERVICE = {"Name": "web", "TaskTemplate": {"ContainerSpec": {"Image": "busybox"}}}

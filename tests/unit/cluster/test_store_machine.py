@@ -18,6 +18,8 @@ from labkit.cluster.store import (
 )
 from labkit.cluster.store.sessions import Sessions
 
+pytestmark = pytest.mark.long
+
 
 def write(machine, key, value=b"", based_on=None, client="", number=0):
     group = Group((Batch((Op(key, value, based_on),)),), client, number)

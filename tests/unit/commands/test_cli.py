@@ -22,6 +22,8 @@ from labkit.client.shutdown import take_down
 from labkit.commands.terminal import print_error
 from labkit.lessons.copy.open_course import course_folder, open_lab
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(autouse=True)
 def own_lab(short_tmp: Path, monkeypatch: pytest.MonkeyPatch) -> LabPaths:

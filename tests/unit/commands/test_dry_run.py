@@ -20,6 +20,8 @@ from tests.unit.commands.compose.compose_engine import OPERANDS, add_project
 from tests.unit.commands.fake_daemon import FakeEngine
 from tests.unit.commands.kubectl.kubectl_kit import WRITING, Sandbox, api_server
 
+pytestmark = pytest.mark.long
+
 REAL_CLUSTER = os.environ.get("LABKIT_TEST_KUBECONFIG")
 VALID = {"": "client", "=client": "client", "=true": "client", "=server": "server"}
 INVALID = ("=", "=Server", "=clinet")

@@ -24,6 +24,8 @@ from labkit.commands.kubectl.completion import complete
 from labkit.commands.surface import BufferSurface
 from tests.support.seed import SEED
 
+pytestmark = pytest.mark.long
+
 ROOT = Path(__file__).parents[3]
 LINE = re.compile(r"(?m)^\s*(?:\w+ = )?[%!]*(?:docker )?(compose|docker|kubectl) (.*)")
 ORDERS_PER_LINE = 6

@@ -6,6 +6,8 @@ import pytest
 
 from tests.unit.commands.flag_reads import unread_flags
 
+pytestmark = pytest.mark.long
+
 COMMANDS = "labkit.commands"
 # The module of each table, and the package of its handlers.
 TREES = {

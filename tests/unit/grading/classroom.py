@@ -10,7 +10,7 @@ from labkit.grading.reports.status import RunEvidence, decide
 from labkit.grading.runner import Cancelled, Grader
 from labkit.lessons.checks.report import run_all
 from labkit.lessons.checks.state.world import World
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.instructor.gradebook.test_gradebook import rows
 
 

@@ -10,7 +10,7 @@ from labkit.grading.submissions.attempts import Submission
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.state.world import World
 from labkit.records.course.notebook_file import parse_notebook
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.lessons.checks.fake_api import FakeApi
 
 SOLVED = f"{tiny.SUM}\n{tiny.WORDS}"

@@ -1,6 +1,6 @@
 """Grading "On several machines" (docs/grading.md), with a scheduler that is this process.
 
-tests/system/grading/test_dask_cluster.py runs Dask itself.
+tests/lab/grading/test_dask_cluster.py runs Dask itself.
 """
 
 import sys
@@ -17,8 +17,10 @@ from labkit.grading import dask_cluster, self_check
 from labkit.grading.dask_cluster import DaskCluster
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.runner import Cancelled
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.grading.fake_labs import SOLVED, FakeLabs, submission, tiny_grader
+
+pytestmark = pytest.mark.long
 
 
 class Scheduler:

@@ -20,10 +20,12 @@ from labkit.records.course.course_config import load_course
 from labkit.records.course.course_location import exercise_files
 from labkit.records.course.editions import EDITIONS_DIRECTORY, Editions, read_handouts
 from labkit.records.course.notebook_file import Cell, Notebook, read_notebook
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.grading.fake_labs import FakeLabs
 from tests.unit.grading.test_dask_grading import cluster, scheduler  # noqa: F401 - fixtures
 from tests.unit.instructor.authoring.test_own_course import change, everything
+
+pytestmark = pytest.mark.long
 
 NOTEBOOK = f"{tiny.NAME}.ipynb"
 IN_COPY = f"exercises/{tiny.NAME}/{NOTEBOOK}"

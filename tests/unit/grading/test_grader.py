@@ -20,7 +20,7 @@ from labkit.lessons.recording.cell_source import heading
 from labkit.records.course.judged_by import JudgedBy
 from labkit.records.course.notebook_file import Attachment
 from labkit.records.labs.incident_records import VariantRecord
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.grading.fake_labs import SOLVED, FakeLab, submission, tiny_grader
 
 

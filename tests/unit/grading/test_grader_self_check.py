@@ -8,7 +8,7 @@ import pytest
 from labkit.base.errors import SystemFailure
 from labkit.grading import self_check
 from labkit.grading.self_check import format_duration, run_self_check
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.grading.fake_labs import tiny_grader
 
 

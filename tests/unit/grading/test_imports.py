@@ -3,6 +3,10 @@
 import subprocess
 import sys
 
+import pytest
+
+pytestmark = pytest.mark.long
+
 _SCRIPT = """
 import sys
 from labkit.grading.papermill_engine import register

@@ -22,7 +22,7 @@ from labkit.records.course.course_location import exercise_files
 from labkit.records.course.editions import Editions
 from labkit.records.course.judged_by import JudgedBy, notebook_records, with_record
 from labkit.records.course.notebook_file import parse_notebook
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.grading.results import replayed
 from tests.unit.instructor.authoring.test_own_course import change
 from tests.unit.instructor.gradebook.records import save

@@ -20,6 +20,8 @@ with warnings.catch_warnings():
 from labkit.base.errors import Forbidden
 from labkit.grading.papermill_engine import TRUST_VARIABLE, register
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(autouse=True)
 def _trusted(monkeypatch: pytest.MonkeyPatch) -> None:

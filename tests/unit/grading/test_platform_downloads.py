@@ -17,6 +17,8 @@ from tests.unit.grading.test_submissions import (
     zipped,
 )
 
+pytestmark = pytest.mark.long
+
 __all__ = ["exercise"]  # the fixture
 
 FILE = f"{NAME}.ipynb"

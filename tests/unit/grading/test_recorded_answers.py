@@ -1,7 +1,7 @@
 """No recorded answer has gone stale: it still fits its exercise, its checks and its incidents.
 
 These tests need no lab. After mending an answer, measure its mark:
-pytest tests/notebooks/test_exercise_answers.py -k NN-
+pytest tests/course/exercises/test_exercise_answers.py -k NN-
 """
 
 import re
@@ -11,8 +11,7 @@ import pytest
 
 from labkit.checks import load_checks
 from labkit.practice.drills.incident import drill_of
-from tests.notebooks.incidents import EXERCISES, incidents_of
-from tests.notebooks.recorded_answers import (
+from tests.course.exercises.recorded_answers import (
     ANSWERS,
     RECORDS,
     SEED,
@@ -20,6 +19,7 @@ from tests.notebooks.recorded_answers import (
     exercise_directory,
     notebook_of,
 )
+from tests.tools.incidents import EXERCISES, incidents_of
 
 DRAWN_VALUE = re.compile(r"[a-z]*\d[\d.]+\d")
 """A name or a number that a seed draws, such as garage319, 19484 or 28.74."""

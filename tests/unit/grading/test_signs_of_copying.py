@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from labkit.lessons.checks.solution_calls import solution_call
+from tests.lab.grading import tiny
 from tests.support.seed import COPY_SEED
-from tests.system.grading import tiny
 
 
 def hand_in_with_seed(classroom, student, seed):

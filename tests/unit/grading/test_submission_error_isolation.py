@@ -26,6 +26,8 @@ from tests.unit.grading.test_submissions import NAME, by_student, exercise, note
 from tests.unit.instructor.gradebook.records import save
 from tests.unit.instructor.gradebook.test_gradebook import result
 
+pytestmark = pytest.mark.long
+
 __all__ = ["exercise"]  # the fixture
 
 _ODD = [

@@ -17,6 +17,8 @@ from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.records.course.course_directory import course_files
 
+pytestmark = pytest.mark.long
+
 FOLDERS = sorted(path.parent for path in course_files().glob("exercises/*/checks.py"))
 NAME = "01-what-is-a-container"
 each_exercise = pytest.mark.parametrize(

@@ -15,6 +15,8 @@ from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.discovery import find_submissions
 from labkit.lessons.checks.exercise import Exercise
 
+pytestmark = pytest.mark.long
+
 NAME = "03-walls"
 TASK = "# Describe the walls of a container in your own words, please."
 

@@ -8,7 +8,7 @@ from labkit.base.errors import LabkitError
 from labkit.grading.trusted_exercise import trusted_exercise
 from labkit.records.course.course_copy import MARK
 from labkit.records.course.notebook_file import read_notebook
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 
 
 def write_course(root):

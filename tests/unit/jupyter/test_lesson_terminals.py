@@ -23,6 +23,8 @@ from labkit.jupyter.server.lesson_terminals import start_in_lessons
 from labkit.jupyter.server.workloads import lesson_workloads
 from labkit.records.labs.labs import all_labs, lab_of
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def root(tmp_path, monkeypatch):

@@ -3,9 +3,13 @@
 import os
 import subprocess
 
+import pytest
+
 from labkit.base.kubeapi.programs import tools_directory
 from labkit.base.lab.paths import LabPaths
 from labkit.commands.lab.client_scripts import write_scripts
+
+pytestmark = pytest.mark.long
 
 
 def test_kubectl_is_the_real_one_once_it_is_installed_and_a_cluster_runs(tmp_path, monkeypatch):

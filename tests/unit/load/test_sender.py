@@ -20,6 +20,8 @@ from labkit.load.run import Load
 from labkit.load.sender import Bucket, Requester
 from labkit.load.subject import Observation
 
+pytestmark = pytest.mark.long
+
 CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
 LARGE = b"HTTP/1.1 200 OK\r\nContent-Length: 2000002\r\n\r\n" + b"a\n" * 1_000_001
 

@@ -18,7 +18,9 @@ from labkit.records.course.notebook_file import read_notebook
 ROOT = Path(__file__).parents[3]
 SOLUTION = read_notebook(ROOT / "exercises/build-scheduler/solution.ipynb")
 MODEL = SOLUTION.by_grade_id("file").source.partition("\n")[2]
-OTHERS = {p.stem: p.read_text() for p in (ROOT / "tests/notebooks/build_scheduler").glob("*.py")}
+OTHERS = {
+    p.stem: p.read_text() for p in (ROOT / "tests/course/exercises/build_scheduler").glob("*.py")
+}
 SOLUTIONS = {"model": MODEL, **OTHERS}
 
 

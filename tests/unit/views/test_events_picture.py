@@ -6,12 +6,15 @@ import itertools
 import xml.etree.ElementTree as ElementTree
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from labkit.views.events.picture import _spread, describe, draw
 from labkit.views.events.state import LANES_MAX, event_row, events_state
 from labkit.views.events.view import view_state
+
+pytestmark = pytest.mark.long
 
 
 def _event(at: float, action: str, name: str = "web", **attributes: str) -> dict[str, Any]:

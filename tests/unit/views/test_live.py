@@ -14,6 +14,8 @@ from labkit.views.lifecycle.view import LifecycleView
 from labkit.views.namespaces.view import NamespacesView
 from tests.unit.views.view_examples import LIFECYCLE, namespaces_example
 
+pytestmark = pytest.mark.long
+
 
 class Client:
     def __init__(self) -> None:

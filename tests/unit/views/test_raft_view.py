@@ -23,6 +23,8 @@ from labkit.views.raft.picture import describe, draw, parse_raft_args, picture
 from labkit.views.raft.saved import load_piece
 from labkit.views.raft.trace import RaftTrace, in_flight, is_significant
 
+pytestmark = pytest.mark.long
+
 
 @lru_cache(maxsize=16)
 def story(name: str, servers: int | None = None) -> dict[str, Any]:

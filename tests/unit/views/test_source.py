@@ -39,6 +39,8 @@ from labkit.views.timeline.code import REQUESTS, STEP_CODE, step_code
 from tests.unit.views.test_overlay_view import RECORDED as CAPTURE
 from tests.unit.views.test_rollout_view import RECORDED as LOAD
 
+pytestmark = pytest.mark.long
+
 ROOT = Path(__file__).parents[3]
 
 

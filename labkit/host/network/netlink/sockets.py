@@ -7,7 +7,7 @@ created (namespaces.py). Constants are from linux/rtnetlink.h, if_link.h and vet
 pyroute2 is not used: it takes twice as long for one veth pair and ten times as long for a batch
 inside a container, adds 12 MB to a daemon with an idle budget of 60 MB, and forks Python to open a
 socket in another namespace (tests/bench/bench_network.py, part `libraries`). The tests in
-tests/system/host/network check the encoding against iproute2 and nft.
+tests/lab/host/network check the encoding against iproute2 and nft.
 """
 
 from __future__ import annotations

@@ -8,11 +8,10 @@ from unittest import mock
 
 import pytest
 
-from tests.wire.conftest import need_docker, private_lab
+from tests.lab.conftest import need_docker, private_lab
+from tests.support.learners.kernel import Kernel
 
-from .kernel import Kernel
-
-pytestmark = [pytest.mark.namespaces, pytest.mark.clean_home]
+pytestmark = [pytest.mark.slow, pytest.mark.namespaces, pytest.mark.clean_home]
 OWN_CONFIG = '{"psFormat": "{{.Names}}"}'
 NAME = "info -f '{{.Name}}'"
 

@@ -5,10 +5,9 @@ from contextlib import closing
 import pytest
 
 from labkit.lessons.copy.learner_copy import copy_course
+from tests.course.instructor.authoring.test_own_lab import Tab
+from tests.course.lessons.tutor.test_no_blame import open_chapter
 from tests.support.seed import with_copy_seed
-
-from .test_no_blame import open_chapter
-from .test_own_lab import Tab
 
 pytestmark = [
     pytest.mark.slow,

@@ -6,12 +6,12 @@ import nbformat
 import pytest
 
 from labkit.lessons.copy.learner_copy import copy_course
+from tests.course.conftest import ROOT, need_images
+from tests.course.test_upgrade import is_answer
+from tests.support.learners.terminal_student import TerminalStudent
 from tests.support.seed import with_copy_seed
 
-from .conftest import ROOT, need_images
-from .terminal_student import TerminalStudent
 from .test_terminal_work import lesson_labs, own_lab  # noqa: F401  # fixtures
-from .test_upgrade import is_answer
 
 pytestmark = [pytest.mark.slow, pytest.mark.namespaces, pytest.mark.timeout(900)]
 

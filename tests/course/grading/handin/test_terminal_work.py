@@ -12,11 +12,10 @@ import yaml
 from labkit.client.shutdown import take_down
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.records.course.notebook_file import notebook_cell, notebook_text
+from tests.course.conftest import ROOT, need_images, temporary_lab
+from tests.support.learners.messy_student import sitting
+from tests.support.learners.terminal_student import STRAY, TerminalStudent
 from tests.support.seed import with_copy_seed
-
-from .conftest import ROOT, need_images, temporary_lab
-from .messy_student import sitting
-from .terminal_student import STRAY, TerminalStudent
 
 pytestmark = pytest.mark.namespaces
 NEEDS_CLIENTS = pytest.mark.skipif(

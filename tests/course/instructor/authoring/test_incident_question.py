@@ -15,8 +15,7 @@ from labkit.instructor.gradebook.review_server import ReviewServer
 from labkit.practice.drills.incident import drill_of
 from labkit.records.course.incident_question import ANSWER_ID
 from labkit.records.course.notebook_file import read_notebook
-
-from . import incidents
+from tests.tools import incidents
 
 NAME = "07-volumes"
 

@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from .kernel import Kernel
+from tests.support.learners.kernel import Kernel
 
 
 def test_an_interrupt_between_a_cell_and_its_reply_leaves_the_kernel_usable(tmp_path):

@@ -18,12 +18,11 @@ from labkit.practice.drills.incident_solution import repair_cells
 from labkit.practice.drills.variants import find_offer
 from labkit.records.course.incident_files import VARIANTS_TABLE
 from labkit.records.course.incident_question import ANSWER_ID
+from tests.course.conftest import ROOT, need_images
+from tests.course.exercises.test_false_starts import run_below
+from tests.course.grading.handin.test_terminal_work import lesson_labs, own_lab  # noqa: F401  # fixtures
+from tests.support.learners.terminal_student import TerminalStudent
 from tests.unit.instructor.authoring.test_own_incidents import THIRD, edit
-
-from .conftest import ROOT, need_images
-from .terminal_student import TerminalStudent
-from .test_false_starts import run_below
-from .test_terminal_work import lesson_labs, own_lab  # noqa: F401  # fixtures
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.timeout(600)]
 

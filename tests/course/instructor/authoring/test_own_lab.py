@@ -17,13 +17,12 @@ from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.lessons.tutor.journal import journal_path
 from labkit.records.course.markup import source_of
 from labkit.records.labs.labs import all_labs
+from tests.course.conftest import objects, remove_everything, temporary_lab
+from tests.course.test_updated_copies import run_release
+from tests.support.learners.imperfect_learner import Route, open_notebook
 from tests.support.releases import RELEASES
 
-from .conftest import objects, remove_everything, temporary_lab
-from .imperfect_learner import Route, open_notebook
-from .test_updated_copies import run_release
-
-pytestmark = pytest.mark.namespaces
+pytestmark = [pytest.mark.slow, pytest.mark.namespaces]
 
 CELLS = {
     "p1": 'import labkit; labkit.part("99.1")\nlabkit.workdir()',

@@ -7,9 +7,8 @@ from pathlib import Path
 import pytest
 
 from labkit.client.shutdown import take_down
-
-from .conftest import ROOT, objects
-from .test_papermill import papermill, shown
+from tests.course.conftest import ROOT, objects
+from tests.course.grading.test_papermill import papermill, shown
 
 pytestmark = [pytest.mark.slow, pytest.mark.namespaces]
 

@@ -9,9 +9,8 @@ import pytest
 
 from labkit.client.engine_api import EngineApi
 from labkit.lessons.checks.report import MIME_TYPE
-
-from .conftest import remove_everything
-from .kernel import Kernel
+from tests.course.conftest import remove_everything
+from tests.support.learners.kernel import Kernel
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.clean_home]
 

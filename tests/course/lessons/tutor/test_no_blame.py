@@ -8,9 +8,8 @@ import pytest
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.records.course.course_panel import IN_SIGHT, PANEL_CELL
+from tests.course.instructor.authoring.test_own_lab import CELLS, TAGS, Tab, tab  # noqa: F401 - a fixture
 from tests.support.seed import COPY_SEED, with_copy_seed
-
-from .test_own_lab import CELLS, TAGS, Tab, tab  # noqa: F401 - a fixture
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.slow]
 

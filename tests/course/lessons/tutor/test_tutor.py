@@ -6,9 +6,8 @@ import pytest
 
 from labkit.lessons.outline.lesson import BLANK, learners_form
 from labkit.records.course.markup import source_of
-
-from .conftest import clients
-from .kernel import Kernel
+from tests.course.conftest import clients
+from tests.support.learners.kernel import Kernel
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.clean_home]
 

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from tests.differential.__main__ import run
-from tests.differential.engines import missing
+from tests.support.differential.__main__ import run
+from tests.support.differential.engines import missing
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(1200)  # some 900 command lines, on two engines
 def test_every_difference_from_docker_engine_has_a_reason(
     capsys: pytest.CaptureFixture[str],

@@ -10,7 +10,7 @@ from pathlib import Path
 from labkit.commands.compose_file import load
 from labkit.commands.compose_file.model import Project, ProjectOptions
 
-CORPUS = Path(__file__).parents[1] / "unit" / "commands" / "compose_file" / "corpus"
+CORPUS = Path(__file__).parents[3] / "unit" / "commands" / "compose_file" / "corpus"
 ENVIRONMENT = {"HOME": "/home/me", "TZ": "UTC"}
 
 # What 1.29 refuses, as (pattern, replacement) on the text of every file of a project.

@@ -11,8 +11,7 @@ from pathlib import Path
 from labkit.client import Client
 from labkit.commands.compose import main
 from labkit.commands.surface import BufferSurface
-
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 
 class Composer:

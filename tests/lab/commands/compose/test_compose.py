@@ -14,8 +14,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.lab.conftest import Lab
+
 from .compose_kit import Composer
-from .conftest import Lab
 
 SHOP = """
 services:

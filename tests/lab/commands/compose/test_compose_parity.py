@@ -18,13 +18,16 @@ import pytest
 
 from labkit.commands.compose_file import image_of, load
 from labkit.commands.compose_file.model import ProjectOptions
+from tests.lab.conftest import Lab
 
 from .compose_corpus import environment, older_copy
-from .conftest import Lab
 
-pytestmark = pytest.mark.skipif(
-    shutil.which("docker-compose") is None, reason="docker-compose (Debian's 1.29) is missing"
-)
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(
+        shutil.which("docker-compose") is None, reason="docker-compose (Debian's 1.29) is missing"
+    ),
+]
 
 PROJECTS = ["addresses", "elk", "legacy", "nextcloud", "traefik"]
 MORE = ["anchors", "django", "kafka", "node", "override", "proxy", "selenium", "shell"]

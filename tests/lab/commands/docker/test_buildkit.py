@@ -19,9 +19,10 @@ from labkit.client.ownership.removal import remove
 from labkit.commands.docker.dispatch import main
 from labkit.commands.docker.image import build_context
 from labkit.commands.surface import BufferSurface
-from tests.differential import dockerfiles, recording
+from tests.lab.conftest import Lab
+from tests.support.differential import dockerfiles, recording
 
-from .conftest import Lab
+pytestmark = pytest.mark.slow
 
 
 @dataclass

@@ -21,9 +21,8 @@ from labkit.commands.docker.tables.swarm import SWARM_COMMANDS
 from labkit.commands.docker_cli import main
 from labkit.commands.grammar.tree import Tree
 from labkit.commands.surface import BufferSurface
+from tests.lab.conftest import Lab
 from tests.support.help_shape import help_shape
-
-from .conftest import Lab
 
 pytestmark = pytest.mark.skipif(shutil.which("docker") is None, reason="no docker client here")
 

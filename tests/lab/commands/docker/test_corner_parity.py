@@ -14,11 +14,10 @@ import pytest
 from labkit.client import Client
 from labkit.commands.docker_cli import main
 from labkit.commands.surface import BufferSurface
-from tests.differential.compare import plain
-from tests.differential.engines import Answer, Engine
-from tests.differential.scenarios import SCENARIOS
-
-from .conftest import Lab
+from tests.lab.conftest import Lab
+from tests.support.differential.compare import plain
+from tests.support.differential.engines import Answer, Engine
+from tests.support.differential.scenarios import SCENARIOS
 
 pytestmark = [
     pytest.mark.slow,
@@ -102,7 +101,7 @@ def _agree(line: str, theirs: Answer, ours: Answer) -> bool:
 
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_both_clients_give_the_same_output(engine: Engine, name: str) -> None:
-    from tests.differential.__main__ import command_words
+    from tests.support.differential.__main__ import command_words
 
     differences = []
     _fresh(engine)

@@ -12,7 +12,7 @@ import pytest
 from labkit.client import Client
 from labkit.commands.docker_cli import main
 from labkit.commands.surface import BufferSurface
-from tests.wire.conftest import Lab
+from tests.lab.conftest import Lab
 
 pytestmark = pytest.mark.skipif(shutil.which("docker") is None, reason="no docker client here")
 

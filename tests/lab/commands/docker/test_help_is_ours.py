@@ -12,6 +12,8 @@ from labkit.commands.docker import COMMANDS as DOCKER
 from labkit.commands.grammar.tree import help_text
 from labkit.commands.kubectl.commands import command_tree
 
+pytestmark = pytest.mark.slow
+
 NAMES = re.compile(
     r"^ *(?:(?:-\w, )?--[\w-]+(?:=\S*| [\w-]+)?:?|[\w-]+\*?) {2,}|^ *(?:-\w, )?--\S+:$"
 )

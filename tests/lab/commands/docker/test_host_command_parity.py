@@ -17,12 +17,15 @@ import pytest
 from labkit.client import Client
 from labkit.commands.docker_cli import main
 from labkit.commands.surface import BufferSurface
+from tests.lab.conftest import Lab
 from tests.support.help_shape import help_shape
 
-from .conftest import Lab
 from .test_command_parity import _normal, _real
 
-pytestmark = pytest.mark.skipif(shutil.which("docker") is None, reason="no docker client here")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(shutil.which("docker") is None, reason="no docker client here"),
+]
 
 _LINES = Path(__file__).with_name("host_command_lines.txt").read_text()
 SECTIONS = {

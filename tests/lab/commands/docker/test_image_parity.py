@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
+
 from .test_command_parity import _normal, _ours, _real
 
 pytestmark = pytest.mark.skipif(shutil.which("docker") is None, reason="no docker client here")

@@ -11,11 +11,15 @@ from typing import Any
 
 import pytest
 
-from .conftest import Lab
-from .test_command_parity import _normal, _ours, _real
-from .test_docker_services import until
+from tests.lab.conftest import Lab
+from tests.lab.daemon.swarm.test_docker_services import until
 
-pytestmark = pytest.mark.skipif(shutil.which("docker") is None, reason="no docker client here")
+from .test_command_parity import _normal, _ours, _real
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(shutil.which("docker") is None, reason="no docker client here"),
+]
 
 # `!` prepares the ground and is compared by nobody. {node} is this host's node.
 SCRIPT = """

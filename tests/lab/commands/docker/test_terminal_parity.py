@@ -17,7 +17,7 @@ import time
 
 import pytest
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 pytestmark = pytest.mark.skipif(shutil.which("docker") is None, reason="no docker client here")
 

@@ -33,14 +33,13 @@ from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.model import Fault
 from labkit.practice.drills.runner import Runner
 from labkit.views.connection.findings import findings_text
-from tests.differential import recording
-from tests.differential.nodes.runner import IMAGE, play_all, read_cases
-from tests.differential.swarm_failures import scenarios
-from tests.differential.swarm_failures.agreement import RECORDED, unexplained
-from tests.differential.swarm_failures.runner import Run
-from tests.differential.swarm_failures.swarms import LabSwarm
-
-from .conftest import Lab, private_lab
+from tests.lab.conftest import Lab, private_lab
+from tests.support.differential import recording
+from tests.support.differential.nodes.runner import IMAGE, play_all, read_cases
+from tests.support.differential.swarm_failures import scenarios
+from tests.support.differential.swarm_failures.agreement import RECORDED, unexplained
+from tests.support.differential.swarm_failures.runner import Run
+from tests.support.differential.swarm_failures.swarms import LabSwarm
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.busybox]
 

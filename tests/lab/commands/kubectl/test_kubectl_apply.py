@@ -7,9 +7,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.differential.kubernetes.lines import lab_client, real_client
-
-from .test_kubectl import cluster  # noqa: F401  # a fixture
+from tests.lab.daemon.kube.test_kubectl import cluster  # noqa: F401  # a fixture
+from tests.support.differential.kubernetes.lines import lab_client, real_client
 
 pytestmark = pytest.mark.skipif(shutil.which("kubectl") is None, reason="needs kubectl")
 

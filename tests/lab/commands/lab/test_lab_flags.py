@@ -8,8 +8,7 @@ from importlib import import_module
 import pytest
 
 from labkit.cli import COMMANDS
-
-from .conftest import private_lab
+from tests.lab.conftest import private_lab
 
 TABLES = {
     "": (

@@ -17,9 +17,8 @@ from urllib.parse import quote
 
 import pytest
 
+from tests.lab.conftest import Lab, _Connection
 from tests.support.seed import SEED
-
-from .conftest import Lab, _Connection
 
 ROUNDS = int(os.environ.get("LABKIT_TEST_ROUNDS", "500"))
 

@@ -24,9 +24,10 @@ from labkit.daemon.api.docker import (
     volumes,
 )
 from labkit.daemon.labkitd.api import boxes, host_exec, views
+from tests.lab.conftest import Lab, _Connection
 from tests.support.seed import SEED
 
-from .conftest import Lab, _Connection
+pytestmark = pytest.mark.slow
 
 ROUTES = [
     route

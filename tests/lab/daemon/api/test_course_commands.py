@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.wire.conftest import Lab
+from tests.lab.conftest import Lab
 
 PROMPT = re.compile(rb"[#$] (\x1b\[6n)?\Z")
 DOCKERFILE = """\

@@ -9,7 +9,7 @@ import socket
 import time
 from pathlib import Path
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 UPGRADE = "Connection: Upgrade\r\nUpgrade: tcp\r\n"
 STREAMS = [

@@ -17,9 +17,8 @@ import pytest
 from labkit.client import Client
 from labkit.commands.docker_cli import main
 from labkit.commands.surface import BufferSurface
-
-from .conftest import Lab
-from .test_command_parity import _ours
+from tests.lab.commands.docker.test_command_parity import _ours
+from tests.lab.conftest import Lab
 
 
 class Folder:

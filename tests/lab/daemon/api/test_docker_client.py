@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 HEX_64 = re.compile(r"[0-9a-f]{64}\n\Z")
 

@@ -8,12 +8,15 @@ from pathlib import Path
 
 import pytest
 
-from .compose_kit import Composer
-from .conftest import Lab
+from tests.lab.commands.compose.compose_kit import Composer
+from tests.lab.conftest import Lab
 
-pytestmark = pytest.mark.skipif(
-    shutil.which("docker-compose") is None, reason="docker-compose is not installed"
-)
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(
+        shutil.which("docker-compose") is None, reason="docker-compose is not installed"
+    ),
+]
 
 FILE = """
 version: "3.7"

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.wire.conftest import Lab, _Connection
+from tests.lab.conftest import Lab, _Connection
 
 RUNNING, STOPPED = "running", "stopped"
 

@@ -13,7 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.wire.conftest import Lab, private_lab
+from tests.lab.conftest import Lab, private_lab
+
+pytestmark = pytest.mark.slow
 
 LINES = "for i in $(seq 1 {n}); do echo line-$i; done"
 

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 docker = pytest.importorskip("docker", reason="the docker SDK for Python is not installed")
 

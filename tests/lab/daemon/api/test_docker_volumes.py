@@ -11,7 +11,7 @@ from urllib.parse import quote
 
 import pytest
 
-from tests.wire.conftest import ROOT, Lab
+from tests.lab.conftest import ROOT, Lab
 
 
 def sh(lab: Lab, *args: str, script: str) -> str:

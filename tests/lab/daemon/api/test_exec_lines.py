@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 _MANY = 3_000_000
 _SCRIPT = (

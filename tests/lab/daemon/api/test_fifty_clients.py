@@ -13,7 +13,7 @@ from typing import Any
 import aiohttp
 import pytest
 
-from tests.wire.conftest import Lab
+from tests.lab.conftest import Lab
 
 CLIENTS = 50
 SECONDS = float(os.environ.get("LABKIT_SOAK_S", "120"))

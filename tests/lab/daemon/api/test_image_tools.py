@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 
 def tool(*args: str, cwd: Path | None = None) -> str:

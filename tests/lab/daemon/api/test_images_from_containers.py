@@ -13,7 +13,7 @@ from urllib.parse import quote
 import aiohttp
 import pytest
 
-from tests.wire.conftest import Lab
+from tests.lab.conftest import Lab
 
 
 def config_of(lab: Lab, image: str) -> dict[str, object]:

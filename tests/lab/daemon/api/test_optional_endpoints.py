@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from tests.wire.conftest import Lab
+from tests.lab.conftest import Lab
 
 _SETTING = "com.docker.network.endpoint.sysctls=net.ipv4.conf.IFNAME.log_martians=1"
 

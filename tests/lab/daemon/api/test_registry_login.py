@@ -20,9 +20,11 @@ from pathlib import Path
 import bcrypt
 import pytest
 
-from .conftest import ROOT, Lab
-from .test_command_parity import _ours
-from .test_docker_services import until
+from tests.lab.commands.docker.test_command_parity import _ours
+from tests.lab.conftest import ROOT, Lab
+from tests.lab.daemon.swarm.test_docker_services import until
+
+pytestmark = pytest.mark.slow
 
 
 def free_port() -> int:

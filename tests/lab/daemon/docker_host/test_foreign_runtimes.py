@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 pytestmark = [
     pytest.mark.root,

@@ -20,8 +20,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.client import Client, ensure_daemon
 from labkit.client.shutdown import take_down
 from labkit.daemon.api.registry.storage import Storage
-
-from .conftest import ROOT
+from tests.lab.conftest import ROOT
 
 pytestmark = pytest.mark.root
 

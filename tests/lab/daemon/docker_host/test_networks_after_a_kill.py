@@ -13,8 +13,7 @@ from collections.abc import Iterator
 import pytest
 
 from labkit.host.isolation.anchor import find_anchor
-
-from .conftest import Lab, private_lab
+from tests.lab.conftest import Lab, private_lab
 
 KILLS = 4
 

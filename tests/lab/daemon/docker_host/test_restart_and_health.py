@@ -11,7 +11,7 @@ from urllib.parse import quote
 
 import pytest
 
-from tests.wire.conftest import Lab, private_lab
+from tests.lab.conftest import Lab, private_lab
 
 
 def eventually(check: Callable[[], bool], *, within_s: float = 30) -> None:

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.notebooks.conftest import temporary_lab
+from tests.course.conftest import temporary_lab
 
 pytestmark = [
     pytest.mark.namespaces,
-    pytest.mark.skipif(os.geteuid() == 0, reason="needs an ordinary user: make test-rootless"),
+    pytest.mark.skipif(os.geteuid() == 0, reason="needs an ordinary user"),
 ]
 
 

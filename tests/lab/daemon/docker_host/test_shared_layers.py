@@ -12,8 +12,7 @@ from labkit.client.lesson_labs import discard, use
 from labkit.client.shutdown import take_down
 from labkit.client.storage import list_parts
 from labkit.records.labs.trash import files_in
-
-from .test_lesson_labs import enter, own, run
+from tests.lab.client.test_lesson_labs import enter, own, run
 
 __all__ = ["own"]
 

@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 
 @pytest.fixture

@@ -15,8 +15,7 @@ from pathlib import Path
 import pytest
 
 from labkit.host.isolation.userns_remap import remapped_ranges
-
-from .conftest import Lab, private_lab
+from tests.lab.conftest import Lab, private_lab
 
 pytestmark = pytest.mark.root
 

@@ -13,9 +13,9 @@ import pytest
 from labkit.base.errors import LabkitError
 from labkit.base.polling import wait_until
 from labkit.client.engine_api import EngineApi
-from tests.faults.write_faults import FAULTS, check_each, chosen_writes
+from tests.lab.conftest import private_lab
 from tests.support.seed import SEED
-from tests.wire.conftest import private_lab
+from tests.support.write_faults import FAULTS, check_each, chosen_writes
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.root]
 

@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from labkit.client.shutdown import take_down
-from tests.wire.conftest import private_lab
+from tests.lab.conftest import private_lab
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.slow]
 

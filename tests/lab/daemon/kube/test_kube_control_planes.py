@@ -10,9 +10,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from .conftest import private_lab
+from tests.lab.conftest import private_lab
 
 pytestmark = [
+    pytest.mark.slow,
     pytest.mark.root,
     pytest.mark.skipif(shutil.which("kubectl") is None, reason="needs kubectl"),
 ]

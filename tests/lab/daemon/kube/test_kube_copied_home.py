@@ -15,8 +15,7 @@ from labkit.cluster.store.interface import Batch, Op
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.upgrade import FORMAT_KEY
 from labkit.daemon.kube.controlplane.process import _open_local_store
-
-from .conftest import private_lab
+from tests.lab.conftest import private_lab
 
 pytestmark = [
     pytest.mark.root,

@@ -17,7 +17,7 @@ import yaml
 from labkit.daemon.http.certificates import Authority
 from labkit.daemon.http.tls import Subject
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.slow, pytest.mark.root]
 
 ECHO = """\
 import json, sys, time

@@ -11,8 +11,7 @@ import pytest
 from labkit.client.kube import KubeClient
 from labkit.client.kubeconfig import read_context
 from labkit.controller import NEW, Running, Write
-
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 pytestmark = pytest.mark.skipif(shutil.which("kubectl") is None, reason="needs kubectl")
 

@@ -9,9 +9,9 @@ import shutil
 import pytest
 
 from labkit.base.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
+from tests.lab.conftest import private_lab
+from tests.lab.daemon.swarm.test_docker_services import until
 
-from .conftest import private_lab
-from .test_docker_services import until
 from .test_kube_upstream import Cluster
 
 pytestmark = [

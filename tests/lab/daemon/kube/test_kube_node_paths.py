@@ -5,7 +5,7 @@ import sys
 import pexpect
 import pytest
 
-from tests.wire.test_kube_gateway import Cluster, until
+from tests.lab.daemon.kube.test_kube_gateway import Cluster, until
 
 pytestmark = pytest.mark.root
 

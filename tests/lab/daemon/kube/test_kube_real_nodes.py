@@ -4,9 +4,9 @@ import shutil
 
 import pytest
 
-from tests.differential import recording
-from tests.differential.nodes.agreement import RECORDED, differences, unexplained
-from tests.differential.nodes.runner import IMAGE, play_all, read_cases
+from tests.support.differential import recording
+from tests.support.differential.nodes.agreement import RECORDED, differences, unexplained
+from tests.support.differential.nodes.runner import IMAGE, play_all, read_cases
 
 pytestmark = [
     pytest.mark.root,

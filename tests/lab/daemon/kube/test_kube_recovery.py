@@ -7,8 +7,7 @@ import pytest
 
 from labkit.base.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
 from labkit.base.polling import wait_until
-
-from .conftest import private_lab
+from tests.lab.conftest import private_lab
 
 pytestmark = [pytest.mark.slow, pytest.mark.namespaces]
 

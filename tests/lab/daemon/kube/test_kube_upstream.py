@@ -14,8 +14,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.daemon.http.certificates import Authority
 from labkit.daemon.http.tls import Subject
-
-from .conftest import private_lab
+from tests.lab.conftest import private_lab
 
 pytestmark = [
     pytest.mark.slow,

@@ -7,7 +7,7 @@ import os
 import signal
 import time
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 
 def anchor_pid(lab: Lab) -> int:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 
 @pytest.fixture

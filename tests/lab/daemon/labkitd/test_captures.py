@@ -13,8 +13,7 @@ import pytest
 from labkit.client import LabClient
 from labkit.commands.lab.capture import run as capture
 from labkit.commands.surface import BufferSurface
-
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 
 def _download(lab: Lab, path: str) -> bytes:

@@ -12,9 +12,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.lab.daemon.uml.pod_kit import need_kernel
 from tests.support.classmates import CLASSMATE, STUDENT, fetch_as, run_as
-
-from .pod_kit import need_kernel
 
 pytestmark = [pytest.mark.root, pytest.mark.other_ids, pytest.mark.slow]
 

@@ -6,7 +6,7 @@ import os
 import subprocess
 import time
 
-from .conftest import Lab, private_lab
+from tests.lab.conftest import Lab, private_lab
 
 COUNT = 'i=0; while :; do i=$((i+1)); echo "line $i"; sleep 0.02; done'
 

@@ -11,7 +11,7 @@ import time
 
 import pytest
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 GID = 54321
 

@@ -21,8 +21,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.lab.conftest import Lab, private_lab
 from tests.support.seed import SEED
-from tests.wire.conftest import Lab, private_lab
+
+pytestmark = pytest.mark.slow
 
 VICTIMS = ("daemon", "shim", "init", "anchor")
 

@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 PAGES = ("busybox", "httpd", "-f", "-h", "/etc")
 
@@ -247,7 +247,7 @@ def test_shutdown_refuses_an_invalid_body(lab: Lab) -> None:
 
 def test_the_data_can_be_removed_with_the_lab(lab: Lab) -> None:
     """In a lab of its own, because it ends here."""
-    from .conftest import private_lab
+    from tests.lab.conftest import private_lab
 
     with private_lab() as other:
         other.ok("pull", "-q", "busybox")

@@ -13,8 +13,7 @@ from labkit.checks import Missing, World
 from labkit.host.isolation.cgroups import CgroupDriver
 from labkit.host.isolation.cgroups.processes import descendants
 from labkit.lessons.checks.state.bounded_http import BoundedHttpClient, connect_unix
-
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 SURROUNDINGS = """
 import json, os, socket, sys

@@ -11,8 +11,7 @@ import pytest
 from labkit.base.errors import LabkitError
 from labkit.client import LabClient
 from labkit.jupyter.magics.open_port import published_port
-
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 pytestmark = pytest.mark.skipif(shutil.which("docker") is None, reason="no docker client here")
 

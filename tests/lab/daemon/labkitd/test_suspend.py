@@ -12,8 +12,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from labkit.base.polling import wait_until
-
-from .conftest import private_lab
+from tests.lab.conftest import private_lab
 
 pytestmark = [
     pytest.mark.slow,

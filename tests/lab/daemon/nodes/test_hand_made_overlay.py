@@ -16,8 +16,7 @@ from labkit.lessons.toolbox.box import BoxError
 from labkit.lessons.toolbox.iproute import IPRoute
 from labkit.views import render_static
 from labkit.views.overlay.state import overlay_state
-
-from .conftest import Lab, private_lab
+from tests.lab.conftest import Lab, private_lab
 
 ZEROS = "00:00:00:00:00:00"
 PING = ["ping", "-c", "1", "-W", "20", "10.9.0.12"]

@@ -9,10 +9,9 @@ from pathlib import Path
 import pytest
 
 from labkit.base.lab.paths import LabPaths
+from tests.lab.conftest import Lab, private_lab
 
-from .conftest import Lab, private_lab
-
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.slow, pytest.mark.root]
 
 
 class User:

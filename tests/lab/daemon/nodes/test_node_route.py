@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 pytestmark = [pytest.mark.slow, pytest.mark.root]
 

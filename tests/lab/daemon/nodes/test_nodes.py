@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from .conftest import Lab, private_lab
+from tests.lab.conftest import Lab, private_lab
 
 PATIENCE_S = 60.0
 

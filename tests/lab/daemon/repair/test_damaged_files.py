@@ -12,8 +12,10 @@ from labkit.base.errors import SystemFailure
 from labkit.daemon.repair.damage import find_damage
 from labkit.daemon.repair.remedies import repair
 from labkit.host.image.store.image_store import ImageStore
-from tests.wire.conftest import private_lab
-from tests.wire.test_repair import DAMAGE, STORED_FILES, WRITE, labkit
+from tests.lab.conftest import private_lab
+from tests.lab.daemon.repair.test_repair import DAMAGE, STORED_FILES, WRITE, labkit
+
+pytestmark = pytest.mark.slow
 
 # An intact lab can lack these, as a stopped cluster lacks control.json.
 OPTIONAL = ("hosts/kube-1/mounts.json", "kube/control.json", "swarm/store/default/disk.json")

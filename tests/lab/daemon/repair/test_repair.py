@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from labkit.client import is_daemon_running
-from tests.wire.conftest import Lab, private_lab
+from tests.lab.conftest import Lab, private_lab
 
 DAMAGE = {
     "truncated": lambda path: os.truncate(path, path.stat().st_size // 2),

@@ -7,12 +7,14 @@ from typing import Any
 
 import pytest
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
+
 from .test_docker_services import until
 
 docker = pytest.importorskip("docker", reason="the docker SDK for Python is not installed")
 
 pytestmark = [
+    pytest.mark.slow,
     pytest.mark.usefixtures("nothing_open"),
     pytest.mark.filterwarnings(
         "ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning"

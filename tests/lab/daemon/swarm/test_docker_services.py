@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 FAST = ("--stop-grace-period", "200ms", "--restart-delay", "0s")
 

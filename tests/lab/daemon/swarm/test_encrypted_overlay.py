@@ -6,9 +6,9 @@ import os
 
 import pytest
 
-from tests.wire.conftest import private_lab
-from tests.wire.test_docker_services import until
-from tests.wire.test_swarm_nodes import Cluster
+from tests.lab.conftest import private_lab
+from tests.lab.daemon.swarm.test_docker_services import until
+from tests.lab.daemon.swarm.test_swarm_nodes import Cluster
 
 
 @pytest.mark.skipif(not os.path.exists("/dev/net/tun"), reason="no /dev/net/tun here")

@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from .conftest import Lab, private_lab
+from tests.lab.conftest import Lab, private_lab
+
 from .test_docker_services import FAST, create, until
 
 pytestmark = pytest.mark.slow

@@ -10,7 +10,8 @@ import subprocess
 
 import pytest
 
-from .conftest import Lab, private_lab
+from tests.lab.conftest import Lab, private_lab
+
 from .test_docker_services import until
 
 pytestmark = pytest.mark.skipif(shutil.which("docker") is None, reason="no docker client here")

@@ -10,14 +10,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.differential import recording
-from tests.differential.swarm_failures import scenarios
-from tests.differential.swarm_failures.__main__ import play_all
-from tests.differential.swarm_failures.agreement import RECORDED, unexplained
-from tests.differential.swarm_failures.runner import Run
-from tests.differential.swarm_failures.swarms import NODES, LabSwarm
+from tests.lab.conftest import private_lab
+from tests.support.differential import recording
+from tests.support.differential.swarm_failures import scenarios
+from tests.support.differential.swarm_failures.__main__ import play_all
+from tests.support.differential.swarm_failures.agreement import RECORDED, unexplained
+from tests.support.differential.swarm_failures.runner import Run
+from tests.support.differential.swarm_failures.swarms import NODES, LabSwarm
 
-from .conftest import private_lab
 from .test_docker_services import until
 from .test_swarm_as_docker import labkit
 

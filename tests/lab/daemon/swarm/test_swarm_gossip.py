@@ -7,9 +7,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.wire.conftest import private_lab
-from tests.wire.test_docker_services import FAST, until
-from tests.wire.test_swarm_nodes import Cluster
+from tests.lab.conftest import private_lab
+from tests.lab.daemon.swarm.test_docker_services import FAST, until
+from tests.lab.daemon.swarm.test_swarm_nodes import Cluster
+
+pytestmark = pytest.mark.slow
 
 SHAPE = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
 

@@ -15,8 +15,8 @@ from socket import create_server
 import pytest
 
 from labkit.host.network.proxy import port_holder
+from tests.lab.conftest import Lab, private_lab
 
-from .conftest import Lab, private_lab
 from .test_docker_services import FAST, until
 
 MANAGERS = ("manager-1", "manager-2", "manager-3")

@@ -7,10 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.differential import recording, swarm_commands
-from tests.differential.engines import Engine, own_client
+from tests.lab.conftest import Lab
+from tests.support.differential import recording, swarm_commands
+from tests.support.differential.engines import Engine, own_client
 
-from .conftest import Lab
+pytestmark = pytest.mark.slow
 
 
 def test_every_difference_from_the_recording_has_a_reason(

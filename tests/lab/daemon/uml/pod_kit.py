@@ -18,8 +18,7 @@ import pytest
 
 from labkit.base.errors import Unsupported
 from labkit.daemon.uml.kernel import find_kernel
-
-from .conftest import ROOT, Lab, need_docker, private_lab
+from tests.lab.conftest import ROOT, Lab, need_docker, private_lab
 
 VISITOR = 1000
 HOME = "/home/visitor"

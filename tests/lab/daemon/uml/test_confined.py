@@ -11,9 +11,8 @@ from pathlib import Path
 import pytest
 
 from labkit.base.linux import syscalls
-from tests.rootless.confine import NO_NAMESPACES
-
-from .conftest import ROOT, Lab
+from tests.lab.conftest import ROOT, Lab
+from tests.tools.rootless.confine import NO_NAMESPACES
 
 pytestmark = pytest.mark.skipif(platform.machine() != "x86_64", reason="the filter is for x86_64")
 

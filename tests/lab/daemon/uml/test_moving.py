@@ -12,9 +12,11 @@ import pytest
 
 from labkit.base.lab.lab_state import DISK, has_state, is_state
 from labkit.base.polling import wait_until
+from tests.lab.conftest import Lab
 
-from .conftest import Lab
 from .pod_kit import HOME, lab_for_pods, need_built_kernel, need_kernel, pod
+
+pytestmark = pytest.mark.slow
 
 LABKIT = (sys.executable, "-P", "-m", "labkit.cli")
 MAKE = """

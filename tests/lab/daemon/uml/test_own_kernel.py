@@ -22,8 +22,10 @@ from labkit import isolation
 from labkit.base.errors import Unsupported
 from labkit.base.network.address_ranges import userspace_subnet
 from labkit.host.network.machine_routes import machine_routes
-from tests.wire.conftest import ROOT, private_lab
-from tests.wire.pod_kit import need_built_kernel, need_kernel
+from tests.lab.conftest import ROOT, private_lab
+from tests.lab.daemon.uml.pod_kit import need_built_kernel, need_kernel
+
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(scope="module")
@@ -366,7 +368,7 @@ def test_the_system_tests_pass_under_the_own_kernel(lab, folder):
             *(sys.executable, "-m", "labkit.daemon.uml.run", "sh", "-c", script, "sh"),
             *(sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"),
             *("-m", "not slow", f"tests/{folder}"),
-            *(f"--deselect=tests/system/host/network/{test}" for test in need_iptables),
+            *(f"--deselect=tests/lab/host/network/{test}" for test in need_iptables),
         ],
         cwd=ROOT,
         # A thousand random examples take longer than a test may under this kernel.

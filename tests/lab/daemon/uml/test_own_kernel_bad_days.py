@@ -18,9 +18,11 @@ from pathlib import Path
 import pytest
 
 from labkit.base.polling import wait_until
+from tests.lab.conftest import Lab, private_lab
 
-from .conftest import Lab, private_lab
 from .pod_kit import HOME, lab_for_pods, need_kernel, pod
+
+pytestmark = pytest.mark.slow
 
 LABKIT = (sys.executable, "-P", "-m", "labkit.cli")
 

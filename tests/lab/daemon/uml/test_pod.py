@@ -13,9 +13,11 @@ import pytest
 
 from labkit.base.polling import wait_until
 from labkit.lessons.tutor.chapter_checks import load_lesson
+from tests.lab.conftest import ROOT
 
-from .conftest import ROOT
 from .pod_kit import HOME, lab_for_pods, need_built_kernel, pod
+
+pytestmark = pytest.mark.slow
 
 CHAPTERS = sorted((ROOT / "notebooks").glob("*.ipynb"))
 OF_PACKAGES = ("nginx", "node", "postgres", "redis")

@@ -11,7 +11,7 @@ import pytest
 from labkit.base.lab.paths import LabPaths
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.offline.pull import pull
-from tests.system.host.engine.engine_lab import Lab, open_lab
+from tests.lab.host.engine.engine_lab import Lab, open_lab
 
 BUSYBOX = Path("/bin/busybox")
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from labkit.base.errors import LabkitError
 from labkit.base.lab.paths import LabPaths
-from tests.system.host.engine.engine_lab import Lab, open_lab
+from tests.lab.host.engine.engine_lab import Lab, open_lab
 
 
 def say(*args: str) -> None:

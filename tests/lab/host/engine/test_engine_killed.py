@@ -14,8 +14,8 @@ import pytest
 
 from labkit.base.lab.paths import LabPaths
 from labkit.host.engine.model.container import Container
+from tests.lab.host.engine.engine_lab import Lab, open_lab
 from tests.support.seed import SEED
-from tests.system.host.engine.engine_lab import Lab, open_lab
 
 VICTIM = Path(__file__).parent / "engine_victim.py"
 

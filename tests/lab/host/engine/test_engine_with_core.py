@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import LabkitError, StartFailure
-from tests.system.host.engine.engine_lab import Lab, open_lab
+from tests.lab.host.engine.engine_lab import Lab, open_lab
 
 
 async def test_output_exit_code_and_log_are_those_of_the_process(lab: Lab) -> None:

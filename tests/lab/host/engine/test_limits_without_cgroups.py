@@ -10,7 +10,7 @@ import pytest
 from labkit.base.lab.paths import LabPaths
 from labkit.host.isolation.cgroups.driver import PARENT_PREFIX
 from labkit.host.isolation.spec import ResourceLimits
-from tests.system.host.engine.engine_lab import Lab, open_lab
+from tests.lab.host.engine.engine_lab import Lab, open_lab
 
 HOG = "x=0123456789; for i in $(seq 22); do x=$x$x; done; sleep 30; echo ${#x}"
 """A script that holds 40 MiB."""

@@ -8,10 +8,10 @@ import pytest
 
 HERE = Path(__file__).parent
 
-from tests.system.host.isolation.isolation_fixtures import *  # noqa: E402, F403
+from tests.lab.host.isolation.isolation_fixtures import *  # noqa: E402, F403
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
-        if HERE in item.path.parents:
+        if item.path.parent == HERE:
             item.add_marker(pytest.mark.root)

@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 from labkit.host.isolation.runtime import Runtime
-from tests.system.host.isolation.isolation_kit import Host
+from tests.lab.host.isolation.isolation_kit import Host
 
 
 async def main(folder: Path, rootfs: Path, instance: str) -> None:

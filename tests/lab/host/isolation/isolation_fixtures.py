@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from labkit.host.isolation.runtime import Runtime
-from tests.system.host.isolation.isolation_kit import BUSYBOX, Host, Traces, make_rootfs, traces
+from tests.lab.host.isolation.isolation_kit import BUSYBOX, Host, Traces, make_rootfs, traces
 
 __all__ = ["host", "rootfs"]
 

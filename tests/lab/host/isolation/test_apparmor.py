@@ -1,4 +1,4 @@
-"""AppArmor profiles are applied by the kernel (Debian's own has them: `make test-vm`)."""
+"""AppArmor profiles are applied by the kernel (Debian's own has them: tests/tools/vm)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 from labkit.host.isolation import apparmor
 from labkit.host.isolation.spec import CapabilitySets, IoSpec, ProcessSpec
 from labkit.host.isolation.start_errors import ContainerStartFailure
-from tests.system.host.isolation.isolation_kit import ALL_NEW, CAPS, Host, read_proc
+from tests.lab.host.isolation.isolation_kit import ALL_NEW, CAPS, Host, read_proc
 
 pytestmark = pytest.mark.skipif(
     not apparmor.can_load_profiles(), reason="this kernel has no AppArmor, or we are not its root"

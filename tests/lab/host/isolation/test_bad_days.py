@@ -12,7 +12,7 @@ import pytest
 from labkit.base.linux.syscalls import pidfd_open
 from labkit.host.isolation.exit_status import ExitStatus
 from labkit.host.isolation.spec import IoSpec, ResourceLimits
-from tests.system.host.isolation.isolation_kit import Host, process_state
+from tests.lab.host.isolation.isolation_kit import Host, process_state
 
 
 async def test_exceeding_the_memory_limit_is_reported_as_an_oom_kill(host: Host) -> None:

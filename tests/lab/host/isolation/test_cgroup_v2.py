@@ -11,7 +11,7 @@ import pytest
 
 from labkit.host.isolation.cgroups import CgroupDriver
 from labkit.host.isolation.runtime import Runtime
-from tests.system.host.isolation.isolation_kit import Host
+from tests.lab.host.isolation.isolation_kit import Host
 
 
 def unified_root() -> Path | None:

@@ -20,7 +20,7 @@ from labkit.host.isolation.spec import (
     Rlimit,
 )
 from labkit.host.isolation.start_errors import ContainerStartFailure
-from tests.system.host.isolation.isolation_kit import CAPS, Host, process_state, read_proc, wait_log
+from tests.lab.host.isolation.isolation_kit import CAPS, Host, process_state, read_proc, wait_log
 
 KINDS = ("mnt", "pid", "ipc", "uts", "net", "cgroup")
 

@@ -18,8 +18,8 @@ from labkit.base.errors import LabkitError
 from labkit.host.isolation.exit_status import ExitStatus
 from labkit.host.isolation.runtime import Runtime
 from labkit.host.isolation.shim import Shim
+from tests.lab.host.isolation.isolation_kit import Host, process_state
 from tests.support.seed import SEED
-from tests.system.host.isolation.isolation_kit import Host, process_state
 
 HERE = Path(__file__).parent
 
@@ -83,7 +83,7 @@ async def test_a_daemon_killed_at_any_moment_leaves_nothing_it_cannot_find(
 STARTS_SLOWLY = """
 import asyncio, sys
 from pathlib import Path
-from tests.system.host.isolation.isolation_kit import Host
+from tests.lab.host.isolation.isolation_kit import Host
 from labkit.host.isolation.runtime import Runtime
 from labkit.host.isolation.spec import Mount
 

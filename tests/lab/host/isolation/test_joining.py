@@ -13,7 +13,7 @@ from labkit.host.isolation.anchor import find_anchor, start_anchor, stop_anchor
 from labkit.host.isolation.probe import probe
 from labkit.host.isolation.runtime import Runtime
 from labkit.host.isolation.spec import HostNamespaces, NamespaceChoice
-from tests.system.host.isolation.isolation_kit import Host, traces
+from tests.lab.host.isolation.isolation_kit import Host, traces
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ import pytest
 
 from labkit.host.isolation.spec import ContainerSpec, Mount, RootSpec
 from labkit.host.isolation.start_errors import ContainerStartFailure
-from tests.system.host.isolation.isolation_kit import Host
+from tests.lab.host.isolation.isolation_kit import Host
 
 
 def with_root(spec: ContainerSpec, root: RootSpec) -> ContainerSpec:

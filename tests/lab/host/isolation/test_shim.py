@@ -22,7 +22,7 @@ from labkit.host.isolation.shim import Shim
 from labkit.host.isolation.spec import IoSpec, Mount, ProcessSpec, Streams
 from labkit.host.isolation.start_errors import ContainerStartFailure
 from labkit.host.isolation.wirenumbers import Kind
-from tests.system.host.isolation.isolation_kit import (
+from tests.lab.host.isolation.isolation_kit import (
     Host,
     has_all_ids,
     process_state,

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from labkit.host.isolation.start_errors import ContainerStartFailure
-from tests.system.host.isolation.isolation_kit import Host, has_all_ids
+from tests.lab.host.isolation.isolation_kit import Host, has_all_ids
 
 HERE = Path(__file__).parent
 only_root = pytest.mark.skipif(
@@ -27,7 +27,7 @@ def test_the_isolation_tests_pass_in_a_user_namespace_with_one_id(short_tmp: Pat
         pytest.skip("unshare is missing (Debian package util-linux)")
     command = [
         *("unshare", "--user", "--map-root-user", "--mount", "--net"),
-        *(sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", str(HERE)),
+        *(sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", *HERE.glob("test_*.py")),
         # By default pytest removes earlier runs' directories, whose owners are not mapped here.
         f"--basetemp={short_tmp / 't'}",
     ]

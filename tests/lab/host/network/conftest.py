@@ -16,7 +16,7 @@ from labkit.host.image.store.image_store import ImageStore
 from labkit.host.isolation.anchor import stop_anchor
 from labkit.host.network.namespaces import open_namespace
 from labkit.host.offline.pull import pull
-from tests.system.host.network.network_lab import NetworkLab, open_network_lab
+from tests.lab.host.network.network_lab import NetworkLab, open_network_lab
 
 BUSYBOX = Path("/bin/busybox")
 

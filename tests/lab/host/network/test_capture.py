@@ -12,7 +12,7 @@ import pytest
 from labkit.base.errors import InvalidParameter, NotFound
 from labkit.host.network.firewall import nft, nft_text
 from labkit.host.network.firewall.rules import MEANINGS
-from tests.system.host.network.network_lab import NetworkLab
+from tests.lab.host.network.network_lab import NetworkLab
 
 
 async def flows_of(lab: NetworkLab, identifier: str, word: str) -> list[dict[str, Any]]:

@@ -17,7 +17,7 @@ from labkit.host.network.netlink.sockets import NetlinkSocket
 from labkit.host.network.overlay import ipsec
 from labkit.host.network.overlay.esp import OVERLAY_MTU, tunnel_address
 from labkit.host.network.overlay.vxlan import sync_tunnel
-from tests.system.host.network.network_lab import on
+from tests.lab.host.network.network_lab import on
 
 pytestmark = pytest.mark.root
 VNI = 4097

@@ -15,7 +15,7 @@ from labkit.host.network.firewall import matches
 from labkit.host.network.firewall.rules import BridgeRules, PortRule, Rules
 from labkit.host.network.namespaces import NamespaceWorker, entered
 from labkit.host.network.netlink.sockets import NetlinkError
-from tests.system.host.network import test_services
+from tests.lab.host.network import test_services
 
 pytestmark = pytest.mark.root
 host = container = test_services.space

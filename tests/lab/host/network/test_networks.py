@@ -21,7 +21,7 @@ from labkit.host.network import bridge_driver
 from labkit.host.network.namespaces import open_namespace
 from labkit.host.network.netlink import rtnetlink
 from labkit.host.network.netlink.sockets import NetlinkSocket
-from tests.system.host.network.network_lab import NetworkLab
+from tests.lab.host.network.network_lab import NetworkLab
 
 
 async def test_the_default_bridge_gives_an_address_and_no_names(lab: NetworkLab) -> None:

@@ -25,7 +25,7 @@ from labkit.host.network.uplink import (
     has_default_route,
     machine_firewall,
 )
-from tests.system.host.network.network_lab import NetworkLab
+from tests.lab.host.network.network_lab import NetworkLab
 
 
 def _nft_table(name: str) -> str:

@@ -10,7 +10,7 @@ import pytest
 
 from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.host.network.namespaces import open_namespace
-from tests.system.host.network.network_lab import NetworkLab
+from tests.lab.host.network.network_lab import NetworkLab
 
 WEB = ("sh", "-c", "echo hello > index.html; httpd -f -p 80")
 

@@ -23,7 +23,7 @@ from labkit.host.network.overlay.underlay import (
     Underlay,
     address_of,
 )
-from tests.system.host.network.network_lab import on
+from tests.lab.host.network.network_lab import on
 
 pytestmark = pytest.mark.root
 PORT = 9999

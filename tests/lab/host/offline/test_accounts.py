@@ -6,7 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
+
+pytestmark = pytest.mark.slow
 
 MAKE_APP = {
     "alpine": "addgroup -S app && adduser -S -G app app",

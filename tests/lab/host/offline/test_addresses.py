@@ -14,8 +14,8 @@ import pytest
 from labkit.base.lab.paths import LabPaths
 from labkit.base.linux.syscalls import pidfd_open
 from labkit.host.isolation.outbound import TOOLS
-from tests.online.internet import GATEWAY, mock_internet
-from tests.rootless.as_user import link_programs
+from tests.support.online.internet import GATEWAY, mock_internet
+from tests.tools.rootless.as_user import link_programs
 
 pytestmark = [pytest.mark.root, pytest.mark.mounted_root, pytest.mark.busybox]
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
 
 
 @pytest.fixture(autouse=True)

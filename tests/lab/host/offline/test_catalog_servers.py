@@ -12,7 +12,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from .conftest import Lab, private_lab
+from tests.lab.conftest import Lab, private_lab
 
 pytestmark = pytest.mark.slow
 

@@ -5,9 +5,9 @@ import re
 import pytest
 
 from labkit.records.course.image_lock import read_lock
-from tests.online.images import FROM_PACKAGES, LOCK, PUBLISHED, ROOT, major_version
-from tests.online.internet import mock_internet
-from tests.wire.conftest import private_lab
+from tests.lab.conftest import private_lab
+from tests.support.online.images import FROM_PACKAGES, LOCK, PUBLISHED, ROOT, major_version
+from tests.support.online.internet import mock_internet
 
 pytestmark = [
     pytest.mark.root,

@@ -5,9 +5,9 @@ import json
 import pytest
 
 from labkit.base.lab.package_index import CACHE_PACKAGES_LABEL
-from tests.online.campus_proxy import campus_proxy
-from tests.online.internet import mock_internet
-from tests.online.servers import SERVER_ADDRESS
+from tests.support.online.campus_proxy import campus_proxy
+from tests.support.online.internet import mock_internet
+from tests.support.online.servers import SERVER_ADDRESS
 
 pytestmark = [pytest.mark.root, pytest.mark.namespaces, pytest.mark.mounted_root]
 

@@ -10,7 +10,7 @@ import pytest
 
 from labkit.records.course.editions import Editions
 from labkit.records.course.image_lock import LOCK_NAME, format_lock, read_lock
-from tests.online.internet import ROOT, mock_internet
+from tests.support.online.internet import ROOT, mock_internet
 
 pytestmark = [
     pytest.mark.root,
@@ -19,7 +19,7 @@ pytestmark = [
     pytest.mark.other_ids,
 ]
 BUSYBOX, MUSL = "busybox:latest", "busybox:musl"
-COURSE = (sys.executable, "-m", "tests.rootless.course")
+COURSE = (sys.executable, "-m", "tests.tools.rootless.course")
 UNKNOWN_DIGEST = "sha256:" + "0" * 64
 
 

@@ -11,10 +11,10 @@ from functools import partial
 import pytest
 
 from labkit.host.image.platforms import architecture
-from tests.online.images import tar_of
-from tests.online.internet import mock_internet
-from tests.online.servers import SERVER_ADDRESS
-from tests.online.test_course_images import BUSYBOX, lock_of, mirror, start_another_lab
+from tests.lab.host.offline.test_course_images import BUSYBOX, lock_of, mirror, start_another_lab
+from tests.support.online.images import tar_of
+from tests.support.online.internet import mock_internet
+from tests.support.online.servers import SERVER_ADDRESS
 
 pytestmark = [
     pytest.mark.root,

@@ -12,7 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from .conftest import Lab
+from tests.lab.conftest import Lab
+
 from .test_catalog_servers import fetch, no_containers_stay, servers, until
 from .test_official_facts import pull
 

@@ -5,9 +5,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.online.internet import mock_internet
+from tests.support.online.internet import mock_internet
 
 pytestmark = [
+    pytest.mark.slow,
     pytest.mark.root,
     pytest.mark.namespaces,
     pytest.mark.mounted_root,

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.online.internet import mock_internet
-from tests.online.test_course_images import lock_of
-from tests.online.test_image_cache import FETCH, labkit_in, python_in
+from tests.lab.host.offline.test_course_images import lock_of
+from tests.lab.host.offline.test_image_cache import FETCH, labkit_in, python_in
+from tests.support.online.internet import mock_internet
 
 pytestmark = [
     pytest.mark.root,

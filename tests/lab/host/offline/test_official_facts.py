@@ -9,8 +9,7 @@ import pytest
 
 from labkit.base.dockerapi.labels import STAND_IN_LABEL
 from labkit.host.offline.official import FACTS
-
-from .conftest import Lab, private_lab
+from tests.lab.conftest import Lab, private_lab
 
 pytestmark = pytest.mark.slow
 

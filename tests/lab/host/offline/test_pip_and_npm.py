@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from .conftest import Lab, private_lab
+from tests.lab.conftest import Lab, private_lab
 
 pytestmark = pytest.mark.slow
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.online.internet import mock_internet
-from tests.online.servers import REGISTRY
+from tests.support.online.internet import mock_internet
+from tests.support.online.servers import REGISTRY
 
 pytestmark = [pytest.mark.root, pytest.mark.namespaces, pytest.mark.mounted_root, pytest.mark.slow]
 

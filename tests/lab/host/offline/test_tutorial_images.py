@@ -9,8 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from .conftest import Lab, private_lab
-from .test_docker_services import until
+from tests.lab.conftest import Lab, private_lab
+from tests.lab.daemon.swarm.test_docker_services import until
+
 from .test_official_facts import pull
 
 pytestmark = pytest.mark.slow

@@ -12,7 +12,7 @@ import pytest
 
 from labkit.base.errors import LabkitError
 from labkit.instructor.authoring.course.cli import main
-from tests.faults.write_faults import FAULTS, check_each, chosen_writes
+from tests.support.write_faults import FAULTS, check_each, chosen_writes
 
 COURSE = """\
 id = "cs"

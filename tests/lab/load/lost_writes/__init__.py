@@ -1,1 +1,1 @@
-"""Applications with a store, for `load --read`. `python -m tests.wire.lost_writes` runs them."""
+"""Applications with a store, for `load --read`. Run this package to try them all."""

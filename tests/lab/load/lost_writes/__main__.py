@@ -1,6 +1,6 @@
 """Run each application and weakness under `load --read`, in a lab of its own, and print the counts.
 
-    python -m tests.wire.lost_writes [PATTERN] [--runs 3] [--keep DIRECTORY]
+    python -m tests.lab.load.lost_writes [PATTERN] [--runs 3] [--keep DIRECTORY]
 
 The runs of a case follow each other on the same data, so old writes must not hide a lost one.
 """
@@ -14,10 +14,10 @@ import time
 from collections import Counter
 from pathlib import Path
 
-from tests.wire.conftest import private_lab
-from tests.wire.lost_writes.cases import CASES
-from tests.wire.lost_writes.deployment import deployed, labkit, start_cluster
-from tests.wire.lost_writes.matrix import is_correct, load, score
+from tests.lab.conftest import private_lab
+from tests.lab.load.lost_writes.cases import CASES
+from tests.lab.load.lost_writes.deployment import deployed, labkit, start_cluster
+from tests.lab.load.lost_writes.matrix import is_correct, load, score
 
 
 def run_case(name, runs, keep):

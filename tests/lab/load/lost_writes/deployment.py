@@ -6,7 +6,7 @@ import tempfile
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.wire.survival import LABKIT
+from tests.lab.load.survival import LABKIT
 
 
 def labkit(env, *args, check=True):

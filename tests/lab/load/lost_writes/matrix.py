@@ -3,8 +3,8 @@
 import json
 from typing import NamedTuple
 
-from tests.wire.lost_writes.cases import REQUESTS
-from tests.wire.lost_writes.deployment import labkit
+from tests.lab.load.lost_writes.cases import REQUESTS
+from tests.lab.load.lost_writes.deployment import labkit
 
 EXIT_CODES = {"passed": 0, "failed": 1, "inconclusive": 2}
 STORED = {

@@ -5,8 +5,7 @@ from __future__ import annotations
 from labkit.client.diagnosis.diagnose import diagnose
 from labkit.client.diagnosis.practice import concerns_drill, set_unsolved_drill
 from labkit.practice.drills.runner import Runner
-
-from .connection_cases import check
+from tests.lab.client.connection_cases import check
 
 _DOCKER = "<web> http://<api>:<api_port>"
 _COMPOSE = "<web>-1 http://<api_service>:<api_port>"

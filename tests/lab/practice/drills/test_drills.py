@@ -33,12 +33,12 @@ from labkit.practice.drills.model import Fault, Goal
 from labkit.practice.drills.runner import Runner
 from labkit.practice.exam.cli import DOMAINS, choose_tasks
 from labkit.records.course.course_directory import course_files
-from tests.online.control import is_behind_mock
-from tests.rootless.course import assert_no_stand_ins
+from tests.lab.conftest import Lab, private_lab
 from tests.support.kustomize import need_kustomize_for
+from tests.support.online.control import is_behind_mock
 from tests.support.seed import SEED
+from tests.tools.rootless.course import assert_no_stand_ins
 
-from .conftest import Lab, private_lab
 from .drill_connections import CONNECTION_FAULTS, assert_is_diagnosed
 from .drill_fakes import (
     FAKES,

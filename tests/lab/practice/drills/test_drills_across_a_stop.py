@@ -17,9 +17,9 @@ from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.runner import Runner
 from labkit.records.labs.drill_records import record_path
 from labkit.records.labs.labs import PRACTICE, lab_of
+from tests.lab.client.test_lesson_labs import cut_power, own, run
 
 from .test_drills import drill_with, eventually, passes_within
-from .test_lesson_labs import cut_power, own, run
 
 __all__ = ["own"]
 

@@ -17,8 +17,8 @@ from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.model import BuildTask
 from labkit.practice.drills.runner import Runner
 from labkit.practice.exam.cli import DOMAINS, choose_tasks
+from tests.lab.conftest import Lab
 
-from .conftest import Lab
 from .test_drills import assert_passes, in_lab, lab, labkit
 
 __all__ = ["in_lab", "lab"]

@@ -13,11 +13,11 @@ from labkit.client.shutdown import take_down
 from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.model import App
 from labkit.practice.drills.runner import Runner
+from tests.lab.client.test_lesson_labs import own  # noqa: F401  # a fixture
 from tests.support.kustomize import need_kustomize_for
 
 from .test_drills_across_a_stop import practice  # noqa: F401  # a fixture
 from .test_incidents import VARIANTS
-from .test_lesson_labs import own  # noqa: F401  # a fixture
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.id_range, pytest.mark.slow]
 
@@ -34,7 +34,7 @@ IN_LOGS_OR_EVENTS = {
 
 MANIFESTS = "labkit host --node kube-1 sed -i.bak {} /etc/kubernetes/manifests/{}.yaml"
 FALSE_STARTS = tomllib.loads(
-    (Path(__file__).parents[1] / "notebooks/false_starts/kube.toml").read_text()
+    (Path(__file__).parents[3] / "course/exercises/false_starts/kube.toml").read_text()
 )
 OUTSIDE = {
     "storage-unknown-class": "kubectl create -f - <<EOF\napiVersion: storage.k8s.io/v1\n"

@@ -15,10 +15,12 @@ from labkit.base.kubeapi.programs import find_program
 from labkit.practice.project.check import check_behaviour, check_files, check_project
 from labkit.practice.project.files import catch_up
 from labkit.practice.project.milestones import MILESTONES
+from tests.lab.conftest import Lab, private_lab
 
-from .conftest import Lab, private_lab
 from .own_projects import SOUND, WEAK, Work
 from .project_answers import RIGHT, WRONG, Answer
+
+pytestmark = pytest.mark.slow
 
 REFERENCES = tuple(Answer(milestone.number, "reference") for milestone in MILESTONES)
 

@@ -1,7 +1,7 @@
 """Compare the lab's API server and kubectl with those of a real Kubernetes.
 
-    python -m tests.differential.kubernetes KUBECONFIG [--manifests DIRECTORY] [--seed N] [--record]
-    python -m tests.differential.kubernetes KUBECONFIG --kubectl PROGRAM [--seed N] [--record]
+    python -m tests.support.differential.kubernetes KUBECONFIG
+        [--manifests DIRECTORY | --kubectl PROGRAM] [--seed N] [--record]
 
 KUBECONFIG names a throw-away cluster: it gets three namespaces, some objects and three classes.
 Each manifest goes to both servers as a dry run, and the verdict, messages, warnings, defaults and
@@ -25,8 +25,8 @@ from typing import Any, TypeAlias
 
 import aiohttp
 
-from tests.differential.kubernetes import lines
-from tests.differential.kubernetes.answers import (
+from tests.support.differential.kubernetes import lines
+from tests.support.differential.kubernetes.answers import (
     answer_of,
     digest_of,
     is_accepted,
@@ -34,7 +34,7 @@ from tests.differential.kubernetes.answers import (
     prepare,
     session_of,
 )
-from tests.differential.kubernetes.cases import own_cases, public_cases, seeded_cases
+from tests.support.differential.kubernetes.cases import own_cases, public_cases, seeded_cases
 from tests.unit.commands.kubectl.kubectl_kit import api_server
 
 Answers: TypeAlias = dict[str, dict[str, Any]]

@@ -19,7 +19,7 @@ from aiohttp.test_utils import TestServer
 
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.server import KubeApi
-from tests.differential.kubernetes.cases import CATALOG
+from tests.support.differential.kubernetes.cases import CATALOG
 from tests.support.memory_store import MemoryStore
 
 _LEVELS = ("baseline", "restricted")

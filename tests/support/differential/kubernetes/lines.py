@@ -14,8 +14,8 @@ from typing import Any, TypeAlias
 from labkit.base.lab.paths import LabPaths
 from labkit.commands import kubectl
 from labkit.commands.surface import BufferSurface
-from tests.differential.kubernetes.answers import stable
-from tests.differential.kubernetes.cases import differs_on_purpose, mutations
+from tests.support.differential.kubernetes.answers import stable
+from tests.support.differential.kubernetes.cases import differs_on_purpose, mutations
 
 Client: TypeAlias = Callable[[list[str]], tuple[int, str, str]]
 """A kubectl for one server, which returns the exit code, the output and the error output."""

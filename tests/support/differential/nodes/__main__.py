@@ -1,6 +1,6 @@
 """Compare the nodes of a cluster with the recording of real ones, or renew that recording.
 
-    python -m tests.differential.nodes KUBECONFIG [--only PATTERN] [--record]
+    python -m tests.support.differential.nodes KUBECONFIG [--only PATTERN] [--record]
 
 KUBECONFIG names a throw-away cluster, the lab's or a real one. It needs two nodes with the image
 busybox:1.38, and a default StorageClass with five volumes. Each case uses a new namespace.
@@ -14,9 +14,9 @@ import re
 import sys
 from pathlib import Path
 
-from tests.differential import recording
-from tests.differential.nodes.agreement import RECORDED, differences, unexplained
-from tests.differential.nodes.runner import play_all, read_cases
+from tests.support.differential import recording
+from tests.support.differential.nodes.agreement import RECORDED, differences, unexplained
+from tests.support.differential.nodes.runner import play_all, read_cases
 
 
 def main() -> int:

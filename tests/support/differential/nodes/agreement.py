@@ -8,8 +8,8 @@ from itertools import groupby
 from pathlib import Path
 from typing import Any
 
-from tests.differential import recording
-from tests.differential.recording import Answers
+from tests.support.differential import recording
+from tests.support.differential.recording import Answers
 
 RECORDED = Path(__file__).with_name("recorded.json")
 _INTENDED = {

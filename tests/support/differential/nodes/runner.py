@@ -17,7 +17,7 @@ from typing import Any
 
 import yaml
 
-from tests.differential.recording import Answers
+from tests.support.differential.recording import Answers
 
 IMAGE = "busybox:1.38"
 _TIMEOUT_S = 100

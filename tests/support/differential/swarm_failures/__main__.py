@@ -1,6 +1,7 @@
 """Run failures on a real Swarm and on the lab's, and compare what each node reports afterwards.
 
-python -m tests.differential.swarm_failures [--seed N] [--only PATTERN] [--record | --recorded]
+python -m tests.support.differential.swarm_failures [--seed N] [--only PATTERN]
+    [--record | --recorded]
 """
 
 from __future__ import annotations
@@ -16,12 +17,12 @@ from contextlib import closing
 from functools import partial
 from pathlib import Path
 
-from tests.differential import recording
-from tests.differential.engines import missing
-from tests.differential.swarm_failures.agreement import RECORDED, aspects, reason_of
-from tests.differential.swarm_failures.runner import Run
-from tests.differential.swarm_failures.scenarios import Scenarios, recorded, seeded
-from tests.differential.swarm_failures.swarms import DockerSwarm, LabSwarm
+from tests.support.differential import recording
+from tests.support.differential.engines import missing
+from tests.support.differential.swarm_failures.agreement import RECORDED, aspects, reason_of
+from tests.support.differential.swarm_failures.runner import Run
+from tests.support.differential.swarm_failures.scenarios import Scenarios, recorded, seeded
+from tests.support.differential.swarm_failures.swarms import DockerSwarm, LabSwarm
 
 
 def play_all(

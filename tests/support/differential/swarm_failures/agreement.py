@@ -6,8 +6,8 @@ import re
 from pathlib import Path
 from typing import Any
 
-from tests.differential import recording
-from tests.differential.recording import Answers
+from tests.support.differential import recording
+from tests.support.differential.recording import Answers
 
 RECORDED = Path(__file__).with_name("recorded.json")
 # Seed 5 pauses two nodes at once. If manager-3 times out first, worker-2 is given its task.

@@ -9,9 +9,9 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from tests.differential.engines import Engine
-from tests.differential.recording import Answers
-from tests.differential.swarm_failures.swarms import NODES, DockerSwarm, LabSwarm
+from tests.support.differential.engines import Engine
+from tests.support.differential.recording import Answers
+from tests.support.differential.swarm_failures.swarms import NODES, DockerSwarm, LabSwarm
 
 HEARTBEAT_S = 2
 # An election takes up to 20 s, and the new leader waits up to 15 s for each node.

@@ -10,8 +10,8 @@ import sys
 import tarfile
 from pathlib import Path
 
-from tests.differential.engines import Answer, Engine, own_client
-from tests.differential.real_swarm import RealSwarm
+from tests.support.differential.engines import Answer, Engine, own_client
+from tests.support.differential.real_swarm import RealSwarm
 
 NODES = ("manager-1", "manager-2", "manager-3", "worker-1", "worker-2")
 

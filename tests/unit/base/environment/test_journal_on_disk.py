@@ -15,6 +15,8 @@ from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.cluster.raft import Config, Entry, EntryKind, HardState, Snapshot
 from labkit.cluster.raft.journal import CodedDisk, compact, recover
 
+pytestmark = pytest.mark.long
+
 ROOT = Path(__file__).resolve().parents[4]
 CONFIG = Config(frozenset((1, 2)), frozenset((1,)), frozenset((3,)))
 ENTRIES = [

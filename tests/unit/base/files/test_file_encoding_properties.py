@@ -2,6 +2,7 @@
 
 from types import SimpleNamespace
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -10,6 +11,8 @@ from labkit.commands.compose_file.dotenv import read_variables
 from labkit.commands.compose_file.nodes import Source
 from labkit.commands.docker.options.container import _read_lines
 from labkit.commands.kubectl.cmd.create_config import _data_sources
+
+pytestmark = pytest.mark.long
 
 NAMES = st.from_regex(r"[A-Z][A-Z0-9_]{1,8}", fullmatch=True)
 PLAIN = st.characters(exclude_categories=("Cs", "Cc", "Zl", "Zp"), exclude_characters="'\"\\\ufeff")

@@ -28,6 +28,8 @@ from labkit.lessons.progress.store import (
 from labkit.practice.drills import session
 from labkit.records.course.answers import MAX_BYTES, read_answers, record
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def answers(tmp_path, monkeypatch):

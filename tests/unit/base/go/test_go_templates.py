@@ -9,6 +9,8 @@ from hypothesis import strategies as st
 from labkit.base.go.template import GoMap, TemplateError, TemplateSyntaxError, go_json, render
 from labkit.base.go.template.printf import sprintf
 
+pytestmark = pytest.mark.long
+
 DATA = {
     "Name": "/web",
     "Pid": 42,

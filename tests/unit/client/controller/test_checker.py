@@ -3,7 +3,11 @@
 import itertools
 import random
 
+import pytest
+
 from labkit.controller import NEW, Write, judge
+
+pytestmark = pytest.mark.long
 
 
 def owner_of(desired):

@@ -1,4 +1,4 @@
-"""The parts of a diagnosis that need no lab. tests/wire/test_diagnosis.py has the faults."""
+"""The parts of a diagnosis that need no lab. tests/lab/client/test_diagnosis.py has the faults."""
 
 from __future__ import annotations
 

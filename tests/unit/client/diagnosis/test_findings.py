@@ -1,4 +1,4 @@
-"""The reading of logs and packets. tests/notebooks/test_symptoms.py has the faults."""
+"""The reading of logs and packets. tests/course/commands/explain has the faults."""
 
 import socket
 import struct

@@ -20,6 +20,8 @@ from labkit.jupyter.magics import open_port
 from labkit.views.choice import choose_view
 from tests.unit.commands.kubectl.kubectl_kit import Sandbox, api_server
 
+pytestmark = pytest.mark.long
+
 OBJECTS = """
 /api/v1/namespaces/shop/pods:
   metadata: {name: server, labels: {app: web}}

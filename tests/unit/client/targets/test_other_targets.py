@@ -20,7 +20,7 @@ from labkit.views import VIEWS, render_static
 from labkit.views.apply.picture import apply_state
 from labkit.views.apply.state import steps_of
 from labkit.views.objects.state import moments
-from tests.notebooks.writes import restore_all
+from tests.support.learners.writes import restore_all
 from tests.unit.commands.fake_daemon import Answer, FakeEngine
 
 OURS = {"labkit.chapter": "07"}

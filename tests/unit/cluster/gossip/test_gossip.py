@@ -11,6 +11,8 @@ from labkit.cluster.gossip import Gossip, GossipOptions, GossipRecord, Member, S
 from labkit.cluster.gossip.simulation import Group, measure
 from labkit.cluster.gossip.types import Ack, Ping, PingRequest, Sync
 
+pytestmark = pytest.mark.long
+
 
 def acquainted(*others: int, **options: int) -> Gossip:
     node = Gossip(1, seeded(1), GossipOptions(**options))

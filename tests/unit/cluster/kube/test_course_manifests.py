@@ -18,6 +18,8 @@ from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.server import KubeApi
 from tests.support.memory_store import MemoryStore
 
+pytestmark = pytest.mark.long
+
 
 class Case(NamedTuple):
     """`expected` says for fields of the objects what they become, `KIND/NAME field.field`."""

@@ -1,4 +1,4 @@
-"""The status of Gateways and HTTPRoutes, behind the API server. tests/wire sends the requests."""
+"""The status of Gateways and HTTPRoutes, behind the API server. tests/lab sends the requests."""
 
 import base64
 
@@ -16,6 +16,8 @@ from labkit.cluster.kube.apiserver.printers.table import cells_of
 from labkit.cluster.kube.ingress.manifests import DEPLOYMENT, SECRET
 from labkit.commands.lab.gateway_crds import definitions
 from tests.unit.cluster.kube.control_plane import ControlPlane
+
+pytestmark = pytest.mark.long
 
 GATEWAY, ROUTE = f"{GATEWAYS}/default/edge", f"{HTTP_ROUTES}/default/shop"
 SERVICE = "services/default/edge-nginx"

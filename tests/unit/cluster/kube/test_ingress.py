@@ -11,9 +11,9 @@ from labkit.cluster.kube.ingress.nginx import configuration
 from labkit.cluster.kube.ingress.routes import hosts_of
 from labkit.cluster.kube.simulation import admitted
 from labkit.daemon.kube.apiserver.cluster import Cluster
-from tests.sim.kube_kit import change, create
 from tests.support.memory_store import MemoryStore
 from tests.support.simulation import simulate
+from tests.unit.cluster.kube.kube_kit import change, create
 from tests.unit.cluster.kube.slices import slice_of
 
 SERVICES = {

@@ -12,8 +12,8 @@ from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.controller_manager import controllers
 from labkit.cluster.kube.kubelet.hollow import hollow_node
 from labkit.cluster.kube.simulation import admitted
-from tests.sim.kube_kit import change, create, deployment, labelled, template
 from tests.support.simulation import simulate
+from tests.unit.cluster.kube.kube_kit import change, create, deployment, labelled, template
 
 WEB = "deployments.apps/default/web"
 WORK = {"completions": 5, "parallelism": 2, "backoffLimit": 6}

@@ -9,8 +9,8 @@ from labkit.cluster.kube.controllers.persistent_volume import (
 )
 from labkit.cluster.kube.simulation import admitted
 from labkit.cluster.kube.volumes import PROVISIONER
-from tests.sim.kube_kit import create
 from tests.support.simulation import simulate
+from tests.unit.cluster.kube.kube_kit import create
 
 ACTORS = {
     "manager": lambda: {"persistentvolume-controller": PersistentVolumeController("/volumes")}

@@ -8,8 +8,8 @@ from labkit.base.kubeapi import pods
 from labkit.cluster.kube.controllers.deployment import DeploymentController
 from labkit.cluster.kube.controllers.replicaset import ReplicaSetController
 from labkit.cluster.kube.simulation import admitted
-from tests.sim.kube_kit import Wellbeing, change, create, deployment
 from tests.support.simulation import simulate
+from tests.unit.cluster.kube.kube_kit import Wellbeing, change, create, deployment
 
 SEEDS = range(25)
 WEB = "deployments.apps/default/web"

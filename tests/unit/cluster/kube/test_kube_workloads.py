@@ -17,8 +17,15 @@ from labkit.cluster.kube.controllers.owners import delete_gracefully
 from labkit.cluster.kube.controllers.replicaset import ReplicaSetController
 from labkit.cluster.kube.controllers.statefulset import StatefulSetController
 from labkit.cluster.kube.simulation import admitted
-from tests.sim.kube_kit import Wellbeing, change, create, deployment, labelled, template
 from tests.support.simulation import simulate
+from tests.unit.cluster.kube.kube_kit import (
+    Wellbeing,
+    change,
+    create,
+    deployment,
+    labelled,
+    template,
+)
 
 
 def managers():

@@ -1,15 +1,24 @@
 """The answers to mutated manifests and kubectl lines, against those of Kubernetes 1.34.
 
-tests/differential/kubernetes shows what differs, and records the answers again. A row that begins
-with `=` was equal when it was recorded, and must stay so; of the others only the verdict counts.
-Among those are the errors that list output formats: kubectl 1.34 hides `kyaml` (KEP-5295).
+tests/support/differential/kubernetes shows what differs, and records the answers again. A row that
+begins with `=` was equal when it was recorded, and must stay so; of the others only the verdict
+counts. Among those are the errors that list output formats: kubectl 1.34 hides `kyaml` (KEP-5295).
 """
 
 from pathlib import Path
 
-from tests.differential.kubernetes import cases, lines
-from tests.differential.kubernetes.answers import answer_of, digest_of, is_accepted, lab_session
+import pytest
+
+from tests.support.differential.kubernetes import cases, lines
+from tests.support.differential.kubernetes.answers import (
+    answer_of,
+    digest_of,
+    is_accepted,
+    lab_session,
+)
 from tests.unit.commands.kubectl.kubectl_kit import api_server
+
+pytestmark = pytest.mark.long
 
 
 def recorded(file_name):

@@ -10,6 +10,8 @@ from labkit.daemon.kube.kubelet.mounts import PodMounts
 from labkit.daemon.kube.kubelet.volumes import Volumes
 from tests.unit.cluster.kube.control_plane import CONTAINERS, MERGE, template
 
+pytestmark = pytest.mark.long
+
 ROLES = "clusterroles.rbac.authorization.k8s.io"
 BOOKS = {"apiGroups": ["a.test"], "resources": ["books"], "verbs": ["get"]}
 NEAR_TEAM = (

@@ -9,5 +9,5 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--rewrite",
         action="store_true",
-        help="write what happens now into tests/sim/transcripts",
+        help="write what happens now into tests/unit/cluster/raft_simulation/transcripts",
     )

@@ -14,7 +14,9 @@ from labkit.cluster.raft_simulation.explore import PROFILES, explore, record
 from labkit.views.raft.saved import load_piece
 from tests.support.simulation import state_at
 
-ROOT = Path(__file__).resolve().parents[2]
+pytestmark = pytest.mark.long
+
+ROOT = Path(__file__).resolve().parents[4]
 SCRIPT = """
 from hashlib import sha256
 from labkit.cluster.raft_simulation.explore import PROFILES, record

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import pytest
+
 from labkit.base.environment.sim.network import Link
 from labkit.base.environment.sim.rng import seeded
 from labkit.base.errors import LabkitError
 from labkit.cluster.raft_simulation.cluster import Settings
 from labkit.cluster.raft_simulation.faults import Faults
 from labkit.cluster.raft_simulation.store import Answer, StoreCluster, StoreServer, put
+
+pytestmark = pytest.mark.long
 
 MS = 1_000_000
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from labkit.cluster.raft_simulation.explore import explore
-from tests.sim.mutants import MUTANTS, planted
+from tests.unit.cluster.raft_simulation.mutants import MUTANTS, planted
 
 SEEDS = 150
 """Most are found within the first dozen; chance may move with the code."""

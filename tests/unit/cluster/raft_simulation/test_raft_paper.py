@@ -33,7 +33,7 @@ from labkit.cluster.raft.types import (
     Vote,
     VoteReply,
 )
-from tests.sim.raft_kit import Hand, command, entries_of, pass_on
+from tests.unit.cluster.raft_simulation.raft_kit import Hand, command, entries_of, pass_on
 
 # -- 3.3, 3.4: terms and elections ---------------------------------------------------------------
 

@@ -9,6 +9,8 @@ from labkit.cluster.raft import RestoredDisk, Role
 from labkit.cluster.raft_simulation.cluster import Cluster, Settings
 from labkit.cluster.raft_simulation.explore import explore
 
+pytestmark = pytest.mark.long
+
 MS = 1_000_000
 
 

@@ -12,6 +12,8 @@ from labkit.base.errors import InvalidParameter
 from labkit.cluster.raft_simulation.tour import play_tour
 from tests.support.simulation import state_at
 
+pytestmark = pytest.mark.long
+
 ACTIONS = ["write", "write", "heal", "cut:1:2", "cut:1:3", "cut:2:3"]
 
 

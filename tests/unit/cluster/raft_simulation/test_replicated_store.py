@@ -13,6 +13,8 @@ from labkit.cluster.raft_simulation.cluster import Settings
 from labkit.cluster.raft_simulation.store import StoreCluster, StoreServer, put, set_up
 from labkit.cluster.store import Batch, Group, Op, Page, Written
 
+pytestmark = pytest.mark.long
+
 MS = 1_000_000
 
 

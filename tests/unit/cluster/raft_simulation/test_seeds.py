@@ -1,4 +1,7 @@
-"""Whole lives of clusters, one seed each: no promise is broken. `make sim` runs many more."""
+"""Whole lives of clusters, one seed each: no promise is broken.
+
+`python -m labkit.cluster.raft_simulation --seeds 1000` runs many more.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +11,8 @@ from collections import Counter
 import pytest
 
 from labkit.cluster.raft_simulation.explore import PROFILES, explore
+
+pytestmark = pytest.mark.long
 
 FIRST = int(os.environ.get("LABKIT_TEST_SEED", "0"))
 

@@ -1,6 +1,6 @@
 """Stories about Raft, played again: what happens is what is written.
 
-`pytest tests/sim/test_transcripts.py --rewrite` writes down what happens now; read the diff, and
+`pytest THIS_FILE --rewrite` writes down what happens now; read the diff, and
 commit it only when every line of it is understood.
 """
 
@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.sim.stage import play
+from tests.unit.cluster.raft_simulation.stage import play
 
 STORIES = sorted((Path(__file__).parent / "transcripts").glob("*.txt"))
 

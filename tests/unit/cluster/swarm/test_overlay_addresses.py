@@ -8,7 +8,7 @@ from labkit.cluster.control.simulation import Faults
 from labkit.cluster.swarm.overlay_config import OverlaySets
 from labkit.cluster.swarm.overlays import attach_container, create_network, remove_network
 from labkit.cluster.swarm.states import TaskState
-from tests.sim.swarm_kit import begin, respec, run_seed, running, service
+from tests.unit.cluster.swarm.swarm_kit import begin, respec, run_seed, running, service
 
 SEEDS = range(25)
 

@@ -8,6 +8,8 @@ from labkit.cluster.swarm.simulation.__main__ import main
 from labkit.cluster.swarm.simulation.explore import explore
 from labkit.cluster.swarm.simulation.users import SECRETS
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("seed", range(16))
 def test_the_swarm_converges_and_allocates_nothing_twice(seed):

@@ -4,7 +4,15 @@ import pytest
 
 from labkit.cluster.control.simulation import Faults
 from labkit.cluster.swarm.states import TaskState
-from tests.sim.swarm_kit import begin, change, respec, run_seed, running, service, tasks
+from tests.unit.cluster.swarm.swarm_kit import (
+    begin,
+    change,
+    respec,
+    run_seed,
+    running,
+    service,
+    tasks,
+)
 
 SEEDS = range(25)
 

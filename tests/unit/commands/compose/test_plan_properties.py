@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from labkit.commands.compose.planning.plan import Dependency, Resource, ServiceGoal
 from labkit.commands.compose.planning.up import Goal, plan_up
 from tests.unit.commands.compose.plan_world import World
+
+pytestmark = pytest.mark.long
 
 NAMES = ("a", "b", "c", "d")
 

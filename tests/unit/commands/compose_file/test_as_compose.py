@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
-from tests.differential import compose_files, recording
+import pytest
+
+from tests.support.differential import compose_files, recording
 from tests.unit.commands.compose_file.file_corpus import CORPUS
+
+pytestmark = pytest.mark.long
 
 
 def test_every_difference_from_the_recording_has_a_reason() -> None:

@@ -14,6 +14,8 @@ from labkit.commands.compose_file.model import ProjectOptions
 from labkit.commands.compose_file.schema import SERVICE
 from tests.unit.commands.compose_file.file_kit import project, refusal
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize(
     ("text", "sentence", "location", "advice"),

@@ -15,6 +15,8 @@ from labkit.commands.compose_file.normalize import without_resets
 from labkit.commands.compose_file.schema import FILE
 from tests.unit.commands.compose_file.file_kit import error_text, project, refusal, write
 
+pytestmark = pytest.mark.long
+
 BASE = """
 services:
   web:

@@ -17,6 +17,8 @@ from labkit.daemon.http.certificates import Authority
 from labkit.daemon.http.tls import Subject
 from tests.unit.commands.fake_daemon import Answer, FakeEngine
 
+pytestmark = pytest.mark.long
+
 CLIENT_FILES = "--tlscert cert.pem --tlskey key.pem"
 
 

@@ -18,6 +18,8 @@ from labkit.commands.grammar.formatting import ellipsis, tabulate
 from labkit.commands.grammar.tree import Command
 from labkit.commands.surface import BufferSurface
 
+pytestmark = pytest.mark.long
+
 TABLE = read_table(
     """
 -d, --detach         | Go to the background

@@ -21,6 +21,8 @@ from labkit.commands.surface import BufferSurface
 from tests.unit.commands.fake_daemon import Answer, FakeEngine, Request, frame
 from tests.unit.commands.fake_engine import WEB, world
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def serve(short_tmp: Path) -> Iterator[Callable[..., tuple[int, BufferSurface]]]:

@@ -14,7 +14,7 @@ import pytest
 from labkit.commands.compose_file.document import parse
 from labkit.commands.compose_file.nodes import ComposeFileError, Source
 from labkit.commands.docker.stack.schema import validate
-from tests.differential.engines import own_client
+from tests.support.differential.engines import own_client
 
 VERDICTS = json.loads(Path(__file__).with_name("stack_verdicts.json").read_text())
 LONG_PORT_IN_3_1 = "services.a.ports.0 must be a string or number"

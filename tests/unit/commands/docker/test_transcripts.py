@@ -19,6 +19,8 @@ from tests.support.help_shape import help_shape
 from tests.unit.commands.docker.record_transcripts import lines, questions, without
 from tests.unit.commands.fake_engine import world
 
+pytestmark = pytest.mark.long
+
 RECORDED: dict[str, Any] = json.loads(
     (Path(__file__).with_name("transcripts.json")).read_text(encoding="utf-8")
 )

@@ -11,6 +11,8 @@ from labkit.commands.kubectl import main
 from labkit.commands.surface import BufferSurface
 from tests.unit.commands.kubectl.kubectl_kit import Sandbox, api_server
 
+pytestmark = pytest.mark.long
+
 RBAC = "rbac.authorization.k8s.io"
 SECRET = "s3cretvalue"
 OTHER = "https://other.invalid"

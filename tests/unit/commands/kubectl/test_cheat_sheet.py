@@ -14,6 +14,8 @@ from labkit.commands.kubectl.printers.kyaml import as_kyaml
 from labkit.commands.kubectl.serialization import as_yaml
 from tests.unit.commands.kubectl.kubectl_kit import Sandbox, api_server, config_map
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(scope="module")
 def kubeconfig(tmp_path_factory):

@@ -7,7 +7,9 @@ import pytest
 from labkit.commands.kubectl import main
 from labkit.commands.kubectl.cmd.config import COMMANDS
 from labkit.commands.surface import BufferSurface
-from tests.differential.kubectl_config import LINES, RECORDED, observe
+from tests.support.differential.kubectl_config import LINES, RECORDED, observe
+
+pytestmark = pytest.mark.long
 
 ANSWERS = json.loads(RECORDED.read_text())
 DELIBERATE = {

@@ -8,6 +8,8 @@ import pytest
 from labkit.client.kube import KubeClient
 from tests.unit.commands.kubectl.kubectl_kit import Sandbox, api_server
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(scope="module")
 def sandbox(tmp_path_factory):

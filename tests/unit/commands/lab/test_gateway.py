@@ -8,6 +8,8 @@ from labkit.base.errors import CommandError
 from labkit.base.kubeapi.gateway_api import CONTROLLER_NAME
 from labkit.commands.lab import gateway
 
+pytestmark = pytest.mark.long
+
 
 class SlowDiscovery:
     """An API server that accepts the class at once, and lists HTTPRoute only after some reads."""

@@ -14,6 +14,8 @@ from labkit.daemon.controlplane.directory import ClusterDirectory
 from labkit.daemon.controlplane.supervisor import ControlProcesses
 from tests.unit.daemon.controlplane.member_group import until
 
+pytestmark = pytest.mark.long
+
 TOY = "tests.unit.daemon.controlplane.toy_cluster:serve"
 
 

@@ -20,6 +20,8 @@ from labkit.daemon.nodes.node import Node
 from labkit.host.isolation.findings import Probe
 from tests.unit.daemon.controlplane.member_group import until
 
+pytestmark = pytest.mark.long
+
 HOLLOW = Probe("hollow", "none", frozenset(), False, False, False, ())
 
 

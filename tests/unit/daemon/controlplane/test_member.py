@@ -21,6 +21,8 @@ from labkit.cluster.store.state_machine import Machine
 from labkit.daemon.controlplane.members.member import Member
 from tests.unit.daemon.controlplane.member_group import Group, until
 
+pytestmark = pytest.mark.long
+
 
 def put(key: str, value: str, client: str = "", number: int = 0) -> Writes:
     return Writes((Batch((Op(key, value.encode()),)),), client, number)

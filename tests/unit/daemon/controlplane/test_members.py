@@ -17,6 +17,8 @@ from labkit.views.raft.present import Present
 from labkit.views.raft.trace import RaftTrace
 from tests.unit.daemon.controlplane.member_group import until
 
+pytestmark = pytest.mark.long
+
 TRIO = ("a", "b", "c")
 
 

@@ -20,6 +20,8 @@ from labkit.daemon.controlplane.members.group import Members
 from labkit.daemon.controlplane.members.store import MemberStore
 from tests.support.memory_store import MemoryStore
 
+pytestmark = pytest.mark.long
+
 
 def put(key, value=b"", based_on=None):
     return Batch((Op(key, value, based_on),))

@@ -20,6 +20,8 @@ from labkit.cluster.raft.errors import BadMessage
 from labkit.cluster.raft.types import Vote
 from tests.unit.daemon.controlplane.member_group import until
 
+pytestmark = pytest.mark.long
+
 
 class Ear:
     """A handler that lets everybody in and remembers."""

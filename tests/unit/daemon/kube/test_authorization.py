@@ -18,6 +18,8 @@ from labkit.daemon.kube.apiserver.server import KubeApi
 from labkit.daemon.kube.apiserver.tokens import Tokens
 from tests.support.memory_store import MemoryStore
 
+pytestmark = pytest.mark.long
+
 RBAC = "rbac.authorization.k8s.io"
 CORE = "/api/v1/namespaces/default"
 ROLES = f"/apis/{RBAC}/v1/namespaces/default/roles"

@@ -15,6 +15,8 @@ from labkit.host.isolation.capabilities import choose_capabilities
 from labkit.host.isolation.spec import RootSpec
 from tests.unit.cluster.kube.kubelet.test_pod_lifecycle import pod
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def identity(tmp_path):

@@ -18,6 +18,8 @@ from labkit.daemon.kube.apiserver.server import KubeApi
 from tests.support.memory_store import MemoryStore
 from tests.unit.cluster.kube.control_plane import CONTAINERS, ControlPlane, template
 
+pytestmark = pytest.mark.long
+
 MAPS = "/api/v1/namespaces/default/configmaps"
 TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"}
 

@@ -27,6 +27,8 @@ from labkit.daemon.swarm.ca.listener import ManagerAddress, ManagerPort
 from labkit.daemon.swarm.ca.server import build_join_app
 from labkit.daemon.swarm.ca.signer import Signer, new_root, new_tokens
 
+pytestmark = pytest.mark.long
+
 
 class Objects:
     """A swarm's objects without a store."""

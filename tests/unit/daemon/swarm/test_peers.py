@@ -8,6 +8,8 @@ import pytest
 from labkit.base.errors import Unavailable
 from labkit.daemon.swarm.manager import peers
 
+pytestmark = pytest.mark.long
+
 
 class Store:
     """Nobody ever answers."""

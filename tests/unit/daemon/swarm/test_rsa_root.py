@@ -2,6 +2,7 @@
 
 from datetime import UTC, datetime, timedelta
 
+import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
@@ -9,6 +10,8 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from labkit.daemon.http.tls import Subject
 from labkit.daemon.swarm.ca.root_rotation import signer, start_rotation
 from labkit.daemon.swarm.ca.signer import new_root
+
+pytestmark = pytest.mark.long
 
 
 def test_an_rsa_root_signs_certificates_after_rotation() -> None:

@@ -14,6 +14,8 @@ from labkit.daemon.swarm import protocol
 from labkit.daemon.swarm.agent.manager_client import ManagerConnection, Uplink
 from labkit.daemon.swarm.agent.session import Session
 
+pytestmark = pytest.mark.long
+
 TEXT, CLOSED = aiohttp.WSMsgType.TEXT, aiohttp.WSMsgType.CLOSED
 
 

@@ -11,6 +11,8 @@ from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.lab import lab_state, move_error
 from labkit.daemon.uml import migration_commit, state_stream
 
+pytestmark = pytest.mark.long
+
 OLD = {"hosts/default/old": "", "swarm-2/control.json": "", "nodes.json": "old", "disk": "old"}
 NEW = {"hosts/default/new": "", "nodes.json": "new", "any-name/control.json": ""}
 OTHERS = {"etc/daemon.json": "{}", "answers/01.json": "[]", "registry/blob": "", "swarming": ""}

@@ -22,9 +22,11 @@ from labkit.lessons.recording import terminal_cells
 from labkit.lessons.recording.exercise_history import ExerciseHistory
 from labkit.records.course.answers import record
 from labkit.records.course.judged_by import JudgedBy
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.grading.fake_labs import tiny_grader
 from tests.unit.grading.handin.test_rehearse_command import folder, labs  # noqa: F401
+
+pytestmark = pytest.mark.long
 
 ZIP, NOTEBOOK = f"{tiny.NAME}.zip", f"{tiny.NAME}.ipynb"
 

@@ -14,7 +14,7 @@ from labkit.grading.handin import instant
 from labkit.grading.handin.last_check import remember_check
 from labkit.lessons.checks.state.errors import Missing, NotGradableHere
 from labkit.records.course.answers import record
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.commands.fake_daemon import FakeEngine
 
 

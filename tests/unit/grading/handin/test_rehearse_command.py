@@ -7,8 +7,10 @@ import pytest
 from labkit.base.errors import InvalidParameter, Unavailable
 from labkit.grading.handin import rehearsal
 from labkit.records.course.answers import record
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.grading.fake_labs import FakeLabs
+
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture

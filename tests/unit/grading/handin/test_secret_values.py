@@ -8,7 +8,7 @@ import pytest
 
 from labkit.grading.handin import hand_in
 from labkit.lessons.recording.redaction import Secrets
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.grading.handin.test_hand_in import NOTEBOOK, ZIP, contents, desk, put  # noqa: F401
 from tests.unit.grading.handin.test_rehearse_command import folder, labs  # noqa: F401
 

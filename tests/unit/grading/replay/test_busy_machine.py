@@ -7,7 +7,7 @@ from labkit.grading.replay.judge import Judge
 from labkit.grading.replay.transitions import Transition, kubernetes_transitions
 from labkit.grading.submissions.receipt import Receipt
 from labkit.lessons.checks.state.world import World
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.grading.fake_labs import submission, tiny_grader
 from tests.unit.grading.replay.test_settling import VirtualLab
 

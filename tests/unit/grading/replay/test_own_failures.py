@@ -9,7 +9,7 @@ from labkit.instructor.gradebook.pages.review_page import render_review
 from labkit.lessons.checks.checks import Check, Verdict
 from labkit.practice.exam.left_state import compare_with_state, judge_state, pack_state
 from labkit.records.course.notebook_file import notebook_cell, notebook_text
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.grading.fake_labs import SOLVED, submission, tiny_grader
 from tests.unit.instructor.gradebook.records import Book
 

@@ -9,6 +9,8 @@ from labkit.grading.sandbox.launcher import Zygote
 
 from .kernels import running_kernel
 
+pytestmark = pytest.mark.long
+
 LIMIT = 20_000
 
 

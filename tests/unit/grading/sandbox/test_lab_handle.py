@@ -19,7 +19,7 @@ from labkit.grading.sandbox import lab as lab_module
 from labkit.grading.sandbox.lab import LabFactory, refuse_without_namespaces
 from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.notebook_file import Attachment
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.commands.fake_daemon import Answer, FakeEngine
 
 STARTING = {"ready": False, "daemon": None}

@@ -3,7 +3,7 @@
 import pytest
 
 from labkit.lessons.checks import exercise as exercise_module
-from tests.system.grading.tiny import CHECKS
+from tests.lab.grading.tiny import CHECKS
 from tests.unit.grading.submissions.walls import (
     CHAPTER,
     NAME,

@@ -22,6 +22,8 @@ from labkit.host.engine.logs.logs import LogStream
 from labkit.host.isolation.spec import Streams
 from tests.unit.host.engine.engine_fakes import World
 
+pytestmark = pytest.mark.long
+
 
 def frame(text: str, stream: int = 1) -> bytes:
     return bytes([stream, 0, 0, 0]) + len(text).to_bytes(4, "big") + text.encode()

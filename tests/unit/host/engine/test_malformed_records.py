@@ -15,6 +15,8 @@ from labkit.host.image.store.image_store import ImageStore
 from tests.unit.host.engine.engine_fakes import World
 from tests.unit.host.engine.odd_values import ODD, body, value
 
+pytestmark = pytest.mark.long
+
 
 def odd_bodies(rng):
     """Each field of a container with an odd value of its own, and several at once."""

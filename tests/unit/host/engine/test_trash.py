@@ -12,6 +12,8 @@ from labkit.base.lab.paths import LabPaths
 from labkit.host.engine.core.trash import Trash
 from tests.unit.host.engine.engine_fakes import World, open_world
 
+pytestmark = pytest.mark.long
+
 
 def full_folder(path: Path) -> Path:
     (path / "inner").mkdir(parents=True)

@@ -21,6 +21,8 @@ from labkit.host.engine.model.host_config import (
 from labkit.host.engine.networks.networks import bridge_spec
 from tests.unit.host.engine.engine_fakes import World
 
+pytestmark = pytest.mark.long
+
 SHOWN = {
     "ArgsEscaped": "of images for Windows",
     "OnBuild": "for builds on the image",

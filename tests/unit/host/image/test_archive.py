@@ -28,6 +28,8 @@ from labkit.host.offline.catalog import Catalog
 from tests.unit.host.image.fake_registry import digest_of
 from tests.unit.host.image.trees import members
 
+pytestmark = pytest.mark.long
+
 MakeImage = Callable[..., str]
 BASE = members(
     (TarEntry("base"), b"base"), TarEntry("dir", "dir", 0o755), (TarEntry("dir/old"), b"o")

@@ -19,6 +19,8 @@ from labkit.host.image.store.cache import ImageCache
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.image.store.ingest import ingest
 
+pytestmark = pytest.mark.long
+
 APP = parse("app:1")
 
 

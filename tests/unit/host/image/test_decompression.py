@@ -13,6 +13,8 @@ import pytest
 from labkit.base.errors import InvalidParameter
 from labkit.host.image.tar.decompress import open_decompressed
 
+pytestmark = pytest.mark.long
+
 CONTENT = random.Random(1).randbytes(200_000) * 2
 
 

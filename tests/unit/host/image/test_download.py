@@ -26,6 +26,8 @@ from labkit.host.offline.pull import pull
 from tests.unit.host.image.fake_registry import INDEX, FakeRegistry, digest_of, serve
 from tests.unit.host.image.trees import members
 
+pytestmark = pytest.mark.long
+
 ONE = members((TarEntry("one"), b"1" * 100))
 TWO = members((TarEntry("two"), random.Random(7).randbytes(3 << 20)))
 QUICK = RegistryOptions(pause_seconds=0.0, insecure=(), mirrors=())

@@ -23,6 +23,8 @@ from labkit.host.image.tar.entry import TarEntry
 from tests.unit.host.image.conftest import MakeImage
 from tests.unit.host.image.trees import members, opened
 
+pytestmark = pytest.mark.long
+
 ID = "c" * 64
 
 

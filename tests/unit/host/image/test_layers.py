@@ -25,6 +25,8 @@ from tests.support.tar_trees import write_tree
 from tests.unit.host.image.random_trees import examples, trees
 from tests.unit.host.image.trees import Tree, apply, archive, describe, make, members, opened
 
+pytestmark = pytest.mark.long
+
 _slow = examples(40)
 
 

@@ -21,6 +21,8 @@ from labkit.host.offline.volume_writers import record_writer
 from tests.unit.host.image.fake_registry import INDEX, MANIFEST, FakeRegistry, serve
 from tests.unit.host.image.trees import members
 
+pytestmark = pytest.mark.long
+
 
 class Hub(FakeRegistry):
     """Serves one tag behind an index, and counts the GET requests for manifests."""

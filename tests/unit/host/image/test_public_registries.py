@@ -20,6 +20,8 @@ from labkit.host.offline.pull import pull
 from tests.unit.host.image.fake_registry import FakeRegistry, serve
 from tests.unit.host.image.trees import members
 
+pytestmark = pytest.mark.long
+
 QUICK = RegistryOptions(pause_seconds=0.001, attempts=1, mirrors=())
 SIGNATURE = "name=layer%3Bone&credential=a%2Fb&until=10%3A00&signature=c%2Bd%3D"
 

@@ -12,6 +12,8 @@ from labkit.base.dockerapi.image_reference import Reference, parse
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.commands.docker.options.reference import parse_image_name
 
+pytestmark = pytest.mark.long
+
 _DIGEST = "sha256:" + "a1" * 32
 
 

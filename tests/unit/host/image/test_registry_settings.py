@@ -36,6 +36,8 @@ from labkit.host.image.store.image_store import ImageStore
 from labkit.host.offline.pull import pull
 from tests.unit.host.image.fake_registry import INDEX, FakeRegistry, serve
 
+pytestmark = pytest.mark.long
+
 QUICK = RegistryOptions(mirrors=(), insecure=(), attempts=2, pause_seconds=0.0)
 LAYER = b"x" * 700  # no tar at all: good enough where nothing is unpacked
 EMPTY = bytes(10240)  # a tar without members

@@ -4,10 +4,13 @@ import os
 import tempfile
 from pathlib import Path
 
+import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
 from labkit.host.image.confined_fs import path_in_process_root, resolve_in_root
+
+pytestmark = pytest.mark.long
 
 NAMES = st.sampled_from(["a", "b", "c"])
 PATHS = st.lists(NAMES, min_size=1, max_size=3).map("/".join)

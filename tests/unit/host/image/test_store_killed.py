@@ -11,6 +11,8 @@ import pytest
 
 from labkit.host.image.store.image_store import ImageStore
 
+pytestmark = pytest.mark.long
+
 ROOT = Path(__file__).parents[4]
 VICTIM = """
 import os, signal, sys

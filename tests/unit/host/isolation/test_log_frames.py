@@ -10,6 +10,8 @@ from hypothesis import strategies as st
 
 from labkit.host.isolation.native import _core, log_frames
 
+pytestmark = pytest.mark.long
+
 TEXTS = st.text(
     alphabet=st.one_of(
         st.sampled_from('ab"\\\n\r\t\x01/\u2028\u00e9\U0001f600'),

@@ -10,6 +10,8 @@ from hypothesis import strategies as st
 
 from labkit.host.network.dns import wire
 
+pytestmark = pytest.mark.long
+
 QUERY = wire.query(0x1234, "web.example.com")
 
 

@@ -26,6 +26,8 @@ from labkit.host.offline.standins.debian import build_debian
 from labkit.host.offline.standins.hello import GREETING
 from tests.unit.host.image.trees import archive
 
+pytestmark = pytest.mark.long
+
 OFFLINE = PullOptions(offline=True)
 needs_busybox = pytest.mark.skipif(find_busybox() is None, reason="busybox is not installed")
 

@@ -34,6 +34,8 @@ from labkit.host.offline.package_index.sources import NpmSource, PipSources, npm
 from labkit.host.offline.package_index.wheels import find_installed, pack_wheel
 from tests.unit.host.image.trees import members
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def nowhere(silent: str) -> PipSources:

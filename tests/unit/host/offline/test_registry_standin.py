@@ -4,8 +4,12 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 import labkit
 from labkit.host.offline.standins.tools import registry_modules
+
+pytestmark = pytest.mark.long
 
 ASK = """
 import sys, labkit.daemon.api.registry.__main__

@@ -27,11 +27,13 @@ from labkit.records.course.course_location import exercise_files
 from labkit.records.course.judged_by import JudgedBy
 from labkit.records.course.notebook_file import notebook_cell, parse_notebook
 from labkit.records.labs.incident_records import VariantRecord
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.grading.conftest import classroom  # noqa: F401 - a fixture
 from tests.unit.instructor.authoring.test_own_course import change
 from tests.unit.instructor.gradebook.pages.pages import parse, text
 from tests.unit.instructor.gradebook.test_gradebook import rows
+
+pytestmark = pytest.mark.long
 
 TILL = Path("exercises/31-till")
 WEEK = '[[weeks]]\ndate = 2020-01-06\nchapters = [{}]\nexercises = ["{}"]\n'

@@ -1,4 +1,4 @@
-"""`labkit course site`, as far as it needs no lab. tests/browser/test_site.py runs a chapter."""
+"""`labkit course site`, as far as it needs no lab. tests/browser/instructor runs a chapter."""
 
 import json
 import os
@@ -24,6 +24,8 @@ from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import builtin_course
 from labkit.records.course.markup import source_of
 from labkit.records.course.notebook_file import read_document
+
+pytestmark = pytest.mark.long
 
 COURSE = """\
 id = "cs"

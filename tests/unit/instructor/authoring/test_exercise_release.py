@@ -23,6 +23,8 @@ from labkit.records.course.course_location import exercise_files
 from tests.unit.instructor.gradebook.test_grade_sheets import CANVAS, MOODLE
 from tests.unit.instructor.gradebook.test_gradebook import rows
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def folder(tmp_path, monkeypatch):

@@ -20,6 +20,8 @@ from labkit.records.course.course_directory import course_files
 from labkit.records.course.links import links_in, supporting_files
 from labkit.records.course.notebook_file import read_notebook
 
+pytestmark = pytest.mark.long
+
 COURSE = """\
 id = "cs"
 title = "Café"

@@ -18,6 +18,8 @@ from labkit.records.course.course_directory import builtin_course
 from labkit.records.course.incident_files import read_variant_lists
 from labkit.records.course.notebook_file import read_notebook
 
+pytestmark = pytest.mark.long
+
 SEEDS = range(10**9, 10**9 + 50)
 THIRD = """\
 VARIANTS = [

@@ -7,7 +7,7 @@ import pytest
 
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.records.course.notebook_file import read_notebook
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.instructor.gradebook.test_grade_sheets import CANVAS, MOODLE
 from tests.unit.instructor.gradebook.test_gradebook import rows
 

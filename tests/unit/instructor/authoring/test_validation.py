@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 
 WRONG_SUM = 'record("sum", 1)'
 

@@ -17,8 +17,10 @@ import pytest
 from labkit.instructor.gradebook import grade_class, grading_run
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.record.facts import Replay
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.instructor.gradebook.test_grade_sheets import MOODLE
+
+pytestmark = pytest.mark.long
 
 WRONG_SUM = 'record("sum", 1)'
 # Without a handler, a real signal would end pytest.

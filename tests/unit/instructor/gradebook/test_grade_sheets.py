@@ -24,6 +24,8 @@ from labkit.instructor.gradebook.term import GradedExercise, term_table
 from tests.unit.instructor.gradebook.records import Book, mark, save, save_roster
 from tests.unit.instructor.gradebook.test_gradebook import result, rows
 
+pytestmark = pytest.mark.long
+
 MOODLE = """\ufeffIdentifier,"Full name","Email address",Status,Grade,"Maximum grade","Grade can be changed","Last modified (grade)","Feedback comments"\r
 "Participant 1","Ada Quill",ada@example.edu,"Submitted for grading",{},100.00,Yes,-,"two\nlines, ""quoted"" "\r
 "Participant 2","Ada Quill",aq@example.edu,"Submitted for grading - 1 day 2 hours late",{},100.00,Yes,-,\r

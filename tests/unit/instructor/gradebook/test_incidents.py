@@ -39,6 +39,8 @@ from tests.unit.instructor.gradebook.pages.pages import parse, text
 from tests.unit.instructor.gradebook.test_grade_sheets import MOODLE
 from tests.unit.instructor.gradebook.test_gradebook import rows
 
+pytestmark = pytest.mark.long
+
 NAME = "07-volumes"
 DRAWN = {}
 for _seed in range(10**9, 10**9 + 40):

@@ -2,8 +2,12 @@
 
 from random import Random
 
+import pytest
+
 from labkit.grading.reports.result import Result
 from labkit.instructor.gradebook.resemblance import similar_pairs, solution_pairs
+
+pytestmark = pytest.mark.long
 
 SOLUTION = """\
 ports = {"http": 80, "https": 443, "ssh": 22, "domain": 53}

@@ -14,7 +14,7 @@ from labkit.instructor.gradebook import publication
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.marks.decisions import choices, chosen
 from labkit.instructor.gradebook.marks.history import history
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 
 FIVE, FOUR, THREE = (f"record('words', {words})" for words in (["cat", "dog"], ["cat"], []))
 WORKSHEET = (

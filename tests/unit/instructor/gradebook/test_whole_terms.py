@@ -37,7 +37,7 @@ from labkit.instructor.gradebook.marks.history import history
 from labkit.instructor.gradebook.pages.review_page import case_key
 from labkit.instructor.gradebook.record.record_file import RecordFile
 from labkit.instructor.gradebook.review_server import ReviewServer
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 
 STUDENTS = {"petrov": 4101, "av1234": 4102, "av5678": 4103}
 DUE = datetime(2026, 11, 3, 23, 59, 59, tzinfo=UTC)

@@ -9,9 +9,11 @@ import pytest
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.review_server import ReviewServer
 from labkit.records.course.pictures import source_with_pictures
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.instructor.gradebook.pages.pages import parse, text
 from tests.unit.instructor.gradebook.test_gradebook import rows
+
+pytestmark = pytest.mark.long
 
 PLACEHOLDER = "YOUR ANSWER HERE"
 TAG = {"tags": ["points-3"]}

@@ -7,6 +7,8 @@ from labkit.base.errors import InvalidParameter
 from labkit.commands.surface import Table
 from labkit.jupyter.magics.results import Rows
 
+pytestmark = pytest.mark.long
+
 
 def plot(columns, cells, records=(), column=None):
     axes = Figure().subplots()

@@ -13,6 +13,8 @@ from labkit.commands.lab.elections import measure_elections
 from labkit.jupyter.magics.elections import election_sliders
 from labkit.jupyter.magics.results import Rows
 
+pytestmark = pytest.mark.long
+
 pyplot = pytest.importorskip("matplotlib.pyplot")
 pyplot.switch_backend("agg")
 

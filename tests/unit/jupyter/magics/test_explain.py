@@ -20,6 +20,8 @@ from labkit.jupyter.magics.reasons import REASONS, reason
 from labkit.jupyter.magics.session import KernelSession
 from tests.unit.jupyter.magics.magic_fakes import FakeClient
 
+pytestmark = pytest.mark.long
+
 ROOT = Path(__file__).parents[4]
 
 from tests.unit.views.view_examples import WEB, namespaces_example, timeline_steps  # noqa: E402

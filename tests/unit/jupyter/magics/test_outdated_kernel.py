@@ -10,6 +10,8 @@ from labkit.base import source_identity as identity
 from labkit.jupyter.magics import outdated_kernel
 from labkit.jupyter.magics.outdated_kernel import RESTART_ADVICE, UpdateWatcher
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def source(tmp_path, monkeypatch):

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import tracemalloc
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from labkit.jupyter.magics.stream import HEAD_CHARACTERS, HEAD_LINES, TAIL_CHARACTERS, BoundedText
+
+pytestmark = pytest.mark.long
 
 
 def through(*pieces: str) -> str:

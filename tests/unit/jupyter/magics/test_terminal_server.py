@@ -22,6 +22,8 @@ pytest.importorskip("jupyter_server_terminals", reason="jupyter-server-terminals
 
 from labkit.jupyter.magics.terminal import JupyterServer
 
+pytestmark = pytest.mark.long
+
 ROOT = Path(__file__).parents[4]
 TOKEN = "unit"
 

@@ -9,7 +9,7 @@ from labkit.lessons.progress.store import record_mark
 from labkit.records.course.answers import record
 from labkit.records.course.answers_directory import answers_of_copy
 from labkit.records.course.check_scores import MARKS
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 from tests.unit.grading.conftest import classroom  # noqa: F401 - a fixture
 from tests.unit.instructor.authoring.test_corrections import (
     correct,

@@ -21,6 +21,8 @@ from labkit.records.course.answers_directory import answers_of_copy
 from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import course_files
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def copy(tmp_path, monkeypatch):

@@ -7,6 +7,8 @@ import pytest
 from labkit.base.lab.paths import LabPaths
 from labkit.jupyter.server.hub import prepare_hub_user
 
+pytestmark = pytest.mark.long
+
 LOG = logging.getLogger("hub-test")
 
 

@@ -25,6 +25,8 @@ from labkit.records.course.answers_directory import answers_of_copy
 from labkit.records.course.notebook_file import read_notebook
 from labkit.records.course.seed_cell import DRAWN_SEEDS
 
+pytestmark = pytest.mark.long
+
 CHAPTER = "notebooks/01-small.ipynb"
 EARLIER = "notebooks/01-small.earlier.ipynb"
 EXERCISE = "exercises/01-small/01-small.ipynb"

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
+
 from labkit.lessons.copy import learner_copy
 from labkit.lessons.copy.learner_copy import refresh_start_page, set_machine_notice
 from labkit.lessons.copy.machine_notice import machine_notice
 from labkit.records.course.course_copy import MARK
+
+pytestmark = pytest.mark.long
 
 
 def failed(name):

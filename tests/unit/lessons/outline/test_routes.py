@@ -17,6 +17,8 @@ from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import builtin_course
 from labkit.records.course.notebook_file import read_document
 
+pytestmark = pytest.mark.long
+
 SETTINGS = """id = "a"
 title = "A"
 weeks = [{ chapters = ["30-a", "31-b"] }]

@@ -16,6 +16,8 @@ from labkit.lessons.progress.store import milestones_done, record_milestone
 from labkit.records.course.answers import answers_file, answers_for, record
 from labkit.records.course.course_copy import MARK
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(autouse=True)
 def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:

@@ -11,6 +11,8 @@ from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import course_files
 from labkit.records.course.files import chapter_document
 
+pytestmark = pytest.mark.long
+
 NUMBERS = [chapter.number for chapter in chapters(course_files())]
 
 

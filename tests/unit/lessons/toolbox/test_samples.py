@@ -14,7 +14,7 @@ import labkit
 from labkit.base.errors import NotFound
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.toolbox.samples import SAMPLES
-from tests.notebooks.recorded_answers import exercise_directory
+from tests.course.exercises.recorded_answers import exercise_directory
 
 
 @contextmanager

@@ -11,6 +11,8 @@ from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.records.course.course_directory import builtin_course
 
+pytestmark = pytest.mark.long
+
 HEADER = "from labkit.checks import Chapter, Wait\nchapter = Chapter()\n"
 
 

@@ -20,6 +20,8 @@ from labkit.records.course.course_directory import course_files
 from labkit.records.course.files import chapter_document, chapter_path
 from labkit.records.course.markup import source_of
 
+pytestmark = pytest.mark.long
+
 NUMBERS = sorted(path.name[:2] for path in (course_files() / "notebooks").glob("*.ipynb"))
 each_chapter = pytest.mark.parametrize("number", NUMBERS)
 COMMAND = re.compile(

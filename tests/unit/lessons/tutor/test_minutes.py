@@ -1,4 +1,4 @@
-"""The stated minutes are the estimated ones: `python -m tests.notebooks.minutes --write`."""
+"""The stated minutes are the estimated ones: `python -m tests.tools.minutes --write`."""
 
 import pytest
 
@@ -7,13 +7,15 @@ from labkit.lessons.outline.project import milestone_steps
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import course_files
-from tests.notebooks.minutes import (
+from tests.tools.minutes import (
     PART_MINUTES_MAX,
     Estimate,
     exercise_estimate,
     milestone_estimate,
     part_estimates,
 )
+
+pytestmark = pytest.mark.long
 
 
 @pytest.mark.parametrize("chapter", chapters(course_files()), ids=lambda chapter: chapter.number)

@@ -18,7 +18,9 @@ from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import builtin_course
 from labkit.records.course.files import chapter_document
 from labkit.records.course.markup import OPTIONAL, is_on_route, source_of
-from tests.notebooks.incidents import EXERCISES, incidents_of
+from tests.tools.incidents import EXERCISES, incidents_of
+
+pytestmark = pytest.mark.long
 
 COURSE = load_course(builtin_course())
 PROGRAMS = ("docker", "compose", "kubectl", "helm", "ip", "bridge")

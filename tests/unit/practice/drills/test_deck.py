@@ -11,6 +11,8 @@ from labkit.lessons.tutor.questions import question_of
 from labkit.practice.drills.deck import answer_card, next_card
 from labkit.records.course.files import chapter_document
 
+pytestmark = pytest.mark.long
+
 
 def test_a_wrong_prediction_returns_with_its_manifest_and_counts_once(tmp_path, monkeypatch):
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))

@@ -13,7 +13,7 @@ from labkit.practice.drills.catalog import FAULTS, INCIDENT_OF, INCIDENTS
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import drill_of, evidence_of
 from labkit.practice.drills.own_files import files_set_aside
-from tests.notebooks.incidents import offer_of
+from tests.tools.incidents import offer_of
 
 SEEDS = range(10**9, 10**9 + 200)
 each_incident = pytest.mark.parametrize("name", INCIDENTS)

@@ -35,7 +35,9 @@ from labkit.records.course.answers import answers_file, record
 from labkit.records.course.course_directory import course_files
 from labkit.records.course.files import chapter_document
 from labkit.records.course.notebook_file import read_notebook
-from tests.wire.drill_fakes import FAKES, WRONG_REPAIRS, wrong_answers
+from tests.lab.practice.drills.drill_fakes import FAKES, WRONG_REPAIRS, wrong_answers
+
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture(autouse=True)

@@ -17,8 +17,8 @@ from labkit.practice.drills.variants import find_offer
 from labkit.records.course.incident_files import read_variant_lists
 from labkit.records.course.incident_question import incident_names
 from labkit.records.course.notebook_file import parse_notebook
-from tests.notebooks.incidents import EXERCISES, incidents_of
 from tests.support.releases import since
+from tests.tools.incidents import EXERCISES, incidents_of
 
 PINNED = Path(__file__).with_name("released_variants.txt").read_text().splitlines()
 each_exercise = pytest.mark.parametrize("folder", EXERCISES, ids=lambda folder: folder.name)

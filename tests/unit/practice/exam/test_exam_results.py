@@ -16,6 +16,8 @@ from labkit.practice.drills.drill import Drill
 from labkit.practice.exam import cli as exam
 from labkit.records.course.course_directory import course_files
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def lab(tmp_path, monkeypatch, capsys):

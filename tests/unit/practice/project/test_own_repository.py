@@ -15,7 +15,7 @@ from labkit.practice.project.check import check_files
 from labkit.practice.project.files import WORKFLOW, catch_up, default_directory
 from labkit.practice.project.milestones import MILESTONES
 from labkit.practice.project.release import ReleaseTrial
-from tests.wire.own_projects import Work
+from tests.lab.practice.project.own_projects import Work
 
 COMPOSE = """
 services:

@@ -17,7 +17,7 @@ from labkit.lessons.checks.state.world import World
 from labkit.load.application import POLL
 from labkit.practice.project.assignment import judge_milestone, write_exercise
 from labkit.practice.project.milestones import MILESTONES, Milestone
-from tests.wire.project_answers import WRONG
+from tests.lab.practice.project.project_answers import WRONG
 
 ROLLOUT = MILESTONES[7]
 

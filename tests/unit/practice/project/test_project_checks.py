@@ -20,9 +20,9 @@ from labkit.practice.project.milestones import MILESTONES
 from labkit.practice.project.rollout_checks import expect_drained
 from labkit.practice.project.traffic import expect_passed
 from labkit.practice.project.writes import expect_survival
-from tests.wire.own_projects import SOUND, WEAK
-from tests.wire.project_answers import RIGHT, WRONG
-from tests.wire.test_project import write_answer
+from tests.lab.practice.project.own_projects import SOUND, WEAK
+from tests.lab.practice.project.project_answers import RIGHT, WRONG
+from tests.lab.practice.project.test_project import write_answer
 
 
 @pytest.fixture

@@ -21,6 +21,8 @@ from labkit.records.course.course_copy import MARK
 from labkit.records.course.course_directory import builtin_course, course_files
 from tests.support.releases import since
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(autouse=True)
 def private_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

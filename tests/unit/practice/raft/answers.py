@@ -8,7 +8,7 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
-EXERCISE = Path(__file__).parents[3] / "exercises/build-raft"
+EXERCISE = Path(__file__).parents[4] / "exercises/build-raft"
 SOLUTIONS = sorted((Path(__file__).parent / "solutions").glob("*.py"))
 
 

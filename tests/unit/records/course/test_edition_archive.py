@@ -10,7 +10,7 @@ from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.course_directory import builtin_course
 from labkit.records.course.edition_archive import pack, packed_exercises, unpacked
 from labkit.records.course.editions import EDITIONS_DIRECTORY, Editions
-from tests.system.grading import tiny
+from tests.lab.grading import tiny
 
 SHIPPED = sorted((builtin_course() / "exercises" / EDITIONS_DIRECTORY).glob("*.zip"))
 

@@ -17,7 +17,7 @@ from labkit.records.course.image_lock import (
     read_lock,
 )
 from labkit.records.course.markup import read_marks
-from tests.online.images import PUBLISHED
+from tests.support.online.images import PUBLISHED
 
 ENTRY = f'["docker.io/library/redis"]\nversion = "8.0.1"\ndigest = "sha256:{"a" * 64}"\n'
 

@@ -23,6 +23,8 @@ from labkit.records.course.upgrade_imports import earlier_spellings, fingerprint
 from tests.support.public_names import code_in, labkit_imports
 from tests.support.releases import EVERY_RELEASE, extract
 
+pytestmark = pytest.mark.long
+
 # The commands with which a release generated exercises, and the first release that had each.
 GENERATORS = {
     "drill assign networks drill": "0.2.0",

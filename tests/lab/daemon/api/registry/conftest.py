@@ -17,7 +17,7 @@ from labkit.base.dockerapi.image_reference import parse
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.offline.catalog import Catalog
 
-ROOT = Path(__file__).resolve().parents[4]
+ROOT = Path(__file__).resolve().parents[5]
 
 
 @dataclass

@@ -22,7 +22,9 @@ from labkit.host.image.store.image_store import ImageStore
 from labkit.host.offline.catalog import Catalog
 from labkit.host.offline.pull import pull
 
-ROOT = Path(__file__).resolve().parents[4]
+pytestmark = pytest.mark.slow
+
+ROOT = Path(__file__).resolve().parents[5]
 OPTIONS = RegistryOptions(mirrors=(), insecure=(), pause_seconds=0.05)
 Tool = Callable[..., str]
 

@@ -12,7 +12,7 @@ from typing import Any
 from labkit.host.image.builder.build import build
 from labkit.host.image.builder.build_state import BuildPorts
 from labkit.host.image.builder.ports import BuildOptions
-from tests.system.host.engine.engine_lab import Lab
+from tests.lab.host.engine.engine_lab import Lab
 
 __all__ = ["Site", "archive"]
 

@@ -9,8 +9,8 @@ import pytest
 
 from labkit.base.lab.paths import LabPaths
 from labkit.host.offline.pull import pull
-from tests.system.host.builder.builder_site import Site
-from tests.system.host.engine.engine_lab import open_lab
+from tests.lab.host.engine.engine_lab import open_lab
+from tests.lab.host.image.builder.builder_site import Site
 
 HAS_BUSYBOX = Path("/bin/busybox").exists()
 

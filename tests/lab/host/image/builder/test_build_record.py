@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.system.host.builder.builder_site import Site
+from tests.lab.host.image.builder.builder_site import Site
 
 TEXT = "FROM busybox\nARG TOKEN\nCOPY src /app\nRUN true\n"
 

@@ -3,7 +3,7 @@
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from tests.system.host.builder.builder_site import Site
+from tests.lab.host.image.builder.builder_site import Site
 
 PEOPLE = "FROM busybox AS people\nRUN echo ana:x:1234:77::/:/bin/sh >> /etc/passwd\n"
 

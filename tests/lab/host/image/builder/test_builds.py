@@ -19,7 +19,7 @@ import pytest
 from labkit.base.errors import NotFound
 from labkit.host.image.builder.build import build
 from labkit.host.image.builder.ports import BuildOptions, Fetched
-from tests.system.host.builder.builder_site import Site, archive
+from tests.lab.host.image.builder.builder_site import Site, archive
 
 
 async def test_two_empty_steps_are_one_layer_stacked_twice(site: Site) -> None:

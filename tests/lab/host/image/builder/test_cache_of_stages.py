@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.system.host.builder.builder_site import Site
+from tests.lab.host.image.builder.builder_site import Site
 
 UNIQUE = "cat /proc/sys/kernel/random/uuid"
 STEPS = (

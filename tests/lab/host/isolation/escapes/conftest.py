@@ -10,8 +10,8 @@ import pytest
 
 HERE = Path(__file__).parent
 
-from tests.system.host.isolation.isolation_fixtures import *  # noqa: E402, F403
-from tests.system.host.isolation.isolation_kit import make_rootfs  # noqa: E402
+from tests.lab.host.isolation.isolation_fixtures import *  # noqa: E402, F403
+from tests.lab.host.isolation.isolation_kit import make_rootfs  # noqa: E402
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

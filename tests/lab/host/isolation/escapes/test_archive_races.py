@@ -24,7 +24,7 @@ from labkit.base.errors import LabkitError
 from labkit.base.lab.paths import LabPaths
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.offline.pull import pull
-from tests.system.host.engine.engine_lab import Lab, open_lab
+from tests.lab.host.engine.engine_lab import Lab, open_lab
 
 pytestmark = pytest.mark.mounted_root
 

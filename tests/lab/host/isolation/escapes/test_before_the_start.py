@@ -12,7 +12,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.host.engine.process.users import resolve_user
 from labkit.host.engine.storage.root_files import RootFiles
 from labkit.host.isolation.spec import Mount, RootSpec
-from tests.system.host.isolation.isolation_kit import Host
+from tests.lab.host.isolation.isolation_kit import Host
 
 pytestmark = pytest.mark.quick
 

@@ -30,7 +30,7 @@ from labkit.host.isolation.spec import (
     ProcessSpec,
 )
 from labkit.host.isolation.start_errors import ContainerStartFailure
-from tests.system.host.isolation.isolation_kit import (
+from tests.lab.host.isolation.isolation_kit import (
     ALL_NEW,
     Host,
     has_all_ids,

@@ -21,7 +21,7 @@ from labkit.host.isolation.capabilities import ALL_CAPABILITIES
 from labkit.host.isolation.shim_file import shim_path
 from labkit.host.isolation.spec import CapabilitySets, Mount, NamespaceChoice
 from labkit.host.isolation.start_errors import ContainerStartFailure
-from tests.system.host.isolation.isolation_kit import ALL_NEW, Host, process_state, syscall_number
+from tests.lab.host.isolation.isolation_kit import ALL_NEW, Host, process_state, syscall_number
 
 F_GET_SEALS, F_SEAL_SEAL, F_SEAL_WRITE = 1034, 1, 8  # conda-forge's fcntl module lacks them
 

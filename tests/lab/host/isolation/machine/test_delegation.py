@@ -1,4 +1,4 @@
-"""An ordinary user's limits on a systemd machine with cgroup v2 (proven under `make test-vm`)."""
+"""An ordinary user's limits on a systemd machine with cgroup v2 (proven by tests/tools/vm)."""
 
 from __future__ import annotations
 

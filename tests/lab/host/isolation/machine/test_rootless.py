@@ -18,7 +18,7 @@ import pytest
 
 from labkit.host.isolation.shim_file import shim_path
 
-PACKAGE_ROOT = Path(__file__).resolve().parents[4]
+PACKAGE_ROOT = Path(__file__).resolve().parents[5]
 UNUSED_ID = 64321
 
 SCRIPT = """

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.system.host.oci.oci_kit import Runtime, runtime
+from tests.lab.host.isolation.oci.oci_kit import Runtime, runtime
 
 
 @pytest.fixture

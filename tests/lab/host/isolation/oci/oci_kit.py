@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-TOP = Path(__file__).resolve().parents[4]
+TOP = Path(__file__).resolve().parents[5]
 APPLETS = "sh ls cat echo true false sleep id mount ps env hostname grep kill touch stat tty stty"
 WORDS = [sys.executable, "-m", "labkit.host.isolation.oci"]
 

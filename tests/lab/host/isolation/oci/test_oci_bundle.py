@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
-from tests.system.host.oci.oci_kit import Runtime, hook
+from tests.lab.host.isolation.oci.oci_kit import Runtime, hook
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.slow, pytest.mark.root]
 
 
 def lines(oci: Runtime, script: str) -> list[str]:

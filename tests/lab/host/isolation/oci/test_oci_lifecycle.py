@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.system.host.oci.oci_kit import TOP, Runtime
+from tests.lab.host.isolation.oci.oci_kit import TOP, Runtime
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.slow, pytest.mark.root]
 
 STATE_KEYS = {"ociVersion", "id", "pid", "status", "bundle", "rootfs", "created", "owner"}
 

@@ -17,7 +17,7 @@ import pytest
 
 pytestmark = [pytest.mark.root, pytest.mark.mounted_root]
 
-TOP = Path(__file__).resolve().parents[2]
+TOP = Path(__file__).resolve().parents[5]
 # Root may not raise these everywhere; podman would ask for more than there is.
 LIMITS = ("--ulimit", "nofile=1024:1024", "--ulimit", "nproc=4096:4096", "--network", "none")
 

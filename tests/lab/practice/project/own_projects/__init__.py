@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from labkit.practice.project.files import files_of
-from tests.wire.lost_writes.cases import CASES, Case, weak
+from tests.lab.load.lost_writes.cases import CASES, Case, weak
 
 HERE = Path(__file__).parent
 UNCHANGED = {

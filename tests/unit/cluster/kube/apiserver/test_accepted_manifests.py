@@ -28,6 +28,8 @@ from labkit.daemon.kube.controlplane.node_updates import NodeSet
 from labkit.daemon.kube.proxy.services import host_ports, published_ports, services_of
 from tests.support.memory_store import MemoryStore
 
+pytestmark = pytest.mark.long
+
 MANIFESTS = yaml.safe_load(Path(__file__).with_name("accepted_manifests.yaml").read_text())
 CATALOG = Catalog()
 CRDS = "customresourcedefinitions.apiextensions.k8s.io"

@@ -9,10 +9,14 @@ import ast
 from functools import cache
 from pathlib import Path
 
+import pytest
+
 import labkit.base.kubeapi
 from labkit.cluster.kube.apiserver.resources import BUILT_IN
 from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
 from labkit.cluster.kube.apiserver.unimplemented import UNIMPLEMENTED_FIELDS, UNIMPLEMENTED_KINDS
+
+pytestmark = pytest.mark.long
 
 KUBELET = "kubelet/* pods.py"
 READERS = {

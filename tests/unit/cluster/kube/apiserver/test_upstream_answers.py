@@ -17,6 +17,8 @@ from labkit.daemon.kube.apiserver.server import KubeApi
 from tests.support.memory_store import MemoryStore
 from tests.unit.cluster.kube.apiserver.test_validation import put
 
+pytestmark = pytest.mark.long
+
 RECORDED = yaml.safe_load(Path(__file__).with_name("upstream_answers.yaml").read_text())
 CATALOG = Catalog()
 CRD = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/books.a.test"

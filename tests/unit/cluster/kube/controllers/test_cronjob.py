@@ -9,6 +9,8 @@ from labkit.base.kubeapi.timestamps import stamp
 from labkit.cluster.kube.controllers.cronjob import CronJobController
 from tests.unit.cluster.kube.controllers.kit import START, Store, name_of, template
 
+pytestmark = pytest.mark.long
+
 BACKUP = "cronjobs.batch/default/backup"
 
 

@@ -1,4 +1,4 @@
-"""The statuses of a restart and the times of probes, as in tests/differential/nodes' recording."""
+"""The statuses of a restart and the times of probes, as recorded on real nodes."""
 
 from itertools import groupby
 

@@ -7,6 +7,8 @@ from hypothesis import strategies as st
 from labkit.base.errors import InvalidParameter
 from labkit.daemon.api.docker.detach import DEFAULT_KEYS, DetachKeys, parse_keys
 
+pytestmark = pytest.mark.long
+
 
 def test_keys_are_read_as_docker_writes_them() -> None:
     assert parse_keys(None) == parse_keys("") == DEFAULT_KEYS == b"\x10\x11"

@@ -27,6 +27,8 @@ from tests.unit.daemon.api.registry.registry_kit import (
     sha256,
 )
 
+pytestmark = pytest.mark.long
+
 Client = TestClient[Any, Any]
 DATA = bytes(range(256)) * 40
 

@@ -8,6 +8,8 @@ import pytest
 
 from tests.unit.daemon.kube.kubelet.fake_node import IMAGE, pod
 
+pytestmark = pytest.mark.long
+
 LOCALHOST_PROFILE = {"seccompProfile": {"type": "Localhost", "localhostProfile": "audit.json"}}
 
 

@@ -10,6 +10,8 @@ import pytest
 from labkit.daemon.kube.kubelet import probes
 from tests.unit.daemon.kube.kubelet.fake_node import pod
 
+pytestmark = pytest.mark.long
+
 
 def command(seconds=0, code=0, output=""):
     return {"exec": {"command": [str(seconds), str(code), output]}}

@@ -12,6 +12,8 @@ import pytest
 from labkit.daemon.kube.kubelet import images
 from tests.unit.daemon.kube.kubelet.fake_node import pod
 
+pytestmark = pytest.mark.long
+
 PRIVATE = "registry.test/web:1"
 ACCOUNT = {"username": "ann", "password": "a:b"}
 

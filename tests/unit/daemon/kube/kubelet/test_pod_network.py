@@ -4,9 +4,13 @@ Follows "The Kubernetes network model" and "Network Policies" at kubernetes.io. 
 out in turn, as by the CNI plugin host-local.
 """
 
+import pytest
+
 from labkit.base.errors import Unavailable
 from labkit.daemon.workloads.memory_reserve import InsufficientMemory
 from tests.unit.daemon.kube.kubelet.fake_node import NODE_ADDRESS, pod
+
+pytestmark = pytest.mark.long
 
 ONE_ADDRESS = "10.244.1.0/30"
 DENY_INGRESS = {

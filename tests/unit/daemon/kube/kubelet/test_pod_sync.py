@@ -13,6 +13,8 @@ from labkit.daemon.kube.kubelet.action_log import ActionLog
 from labkit.daemon.workloads.memory_reserve import InsufficientMemory
 from tests.unit.daemon.kube.kubelet.fake_node import IMAGE, NODE_ADDRESS, pod
 
+pytestmark = pytest.mark.long
+
 ALL_CPU = {"resources": {"requests": {"cpu": "2"}}}
 
 

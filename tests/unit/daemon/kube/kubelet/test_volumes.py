@@ -14,6 +14,8 @@ from labkit.cluster.kube.volumes import PROVISIONER, VOLUME_ROOT
 from labkit.daemon.kube.kubelet import volumes
 from tests.unit.daemon.kube.kubelet.fake_node import pod
 
+pytestmark = pytest.mark.long
+
 MEMORY = "/var/lib/docker/kubelet/memory"
 CONFIG_MAP = {"configMap": {"name": "conf"}}
 CLAIM = {"persistentVolumeClaim": {"claimName": "data"}}

@@ -12,7 +12,7 @@ from labkit.host.image.builder.dockerfile.checks import (
 )
 from labkit.host.image.builder.dockerfile.lexer import DockerfileError
 from labkit.host.image.builder.dockerfile.parser import parse
-from tests.differential import dockerfiles
+from tests.support.differential import dockerfiles
 
 RECORDED = dockerfiles.recorded()
 CASES = [case for case in dockerfiles.all_cases() if case.name not in dockerfiles.INTENDED]

@@ -14,6 +14,8 @@ from tests.unit.instructor.gradebook.pages.pages import parse, table, text
 from tests.unit.instructor.gradebook.records import offering
 from tests.unit.instructor.gradebook.test_gradebook import result
 
+pytestmark = pytest.mark.long
+
 LONG_TITLE = "the data survives the removal of the container that wrote it"
 TITLES = ("端口", LONG_TITLE, "easy")
 

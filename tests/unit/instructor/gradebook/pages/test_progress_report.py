@@ -16,6 +16,8 @@ from tests.unit.instructor.gradebook.pages.pages import parse, table, text
 from tests.unit.instructor.gradebook.pages.test_class_report import labels
 from tests.unit.instructor.gradebook.test_gradebook import result
 
+pytestmark = pytest.mark.long
+
 
 def progress(finished=0, chosen=1, failures=2, question="Which PID?", repeats=1):
     return Progress(

@@ -11,6 +11,8 @@ from labkit.lessons.checks.state.world import World
 from labkit.records.course.editions import Editions
 from tests.unit.grading.sandbox.kernels import running_kernel
 
+pytestmark = pytest.mark.long
+
 EXERCISE = Editions(Path(__file__).parents[5] / "exercises/16-deployments").folder("0.4")
 
 
