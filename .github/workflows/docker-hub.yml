@@ -28,8 +28,8 @@ jobs:
       - run: git config --global --add safe.directory "$PWD"
       # The runner's Ubuntu forbids unprivileged user namespaces, in its containers too.
       - run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
-      - run: make packages-long && chmod 666 /dev/net/tun
+      - run: make packages && python3 -m labkit.setup.packages tests/apt-long.txt && chmod 666 /dev/net/tun
       - run: micromamba create --quiet --yes --prefix /opt/programs --channel conda-forge kubernetes-server=1.34 kubernetes-client=1.34 etcd kubernetes-helm
       - run: >-
-          python3 tests/rootless/as_user.py --internet --path /opt/programs/bin
-          python -m tests.rootless.course --no-stand-ins chapter rehearsal milestone
+          python3 -m tests.tools.rootless.as_user --internet --path /opt/programs/bin
+          python -m tests.tools.rootless.course --no-stand-ins chapter rehearsal milestone

@@ -32,7 +32,10 @@ jobs:
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
-      - run: make packages kernel test-rootless-uml
+      - run: make packages kernel && python3 -m labkit.setup.packages tests/apt-long.txt
+      - run: >-
+          LABKIT_LINUX="$PWD/.venv/lib/labkit/linux" python3 -m tests.tools.rootless.as_user
+          --cgroup-v2 --downloads python -m tests.tools.rootless.course
 
   docker-hub:
     uses: ./.github/workflows/docker-hub.yml

@@ -59,7 +59,7 @@ jobs:
       - run: git config --global --add safe.directory "$PWD"
       # The runner's Ubuntu forbids unprivileged user namespaces, in its containers too.
       - run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
-      - run: make test-every-part PARTS="$PART"
+      - run: make test-release ARGS="$PART"
         env:
           PART: ${{ matrix.part }}
           HYPOTHESIS_PROFILE: ${{ inputs.hypothesis-profile }}

@@ -26,8 +26,9 @@ jobs:
         with:
           init-shell: none
       # Chapters 23, 26 and 27 need the real kubectl and Helm.
-      - run: tests/install-programs build clients
-      - run: PATH="$PATH:$PWD/build/clients/bin" make packages-long site
+      - run: tests/tools/install-programs build clients
+      - run: make packages && python3 -m labkit.setup.packages tests/apt-long.txt
+      - run: PATH="$PATH:$PWD/build/clients/bin" make site
         env:
           LABKIT_OFFLINE: images
           REPOSITORY: ${{ github.server_url }}/${{ github.repository }}

@@ -22,7 +22,7 @@ jobs:
         with:
           fetch-depth: 0 # the upgrade tests read the earlier releases
           persist-credentials: false
-      - run: sudo make packages-test
+      - run: sudo make packages
       # Ubuntu forbids unprivileged user namespaces by default, and a rootless lab needs them.
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: make test

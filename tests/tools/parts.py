@@ -1,4 +1,4 @@
-"""The parts of `make test-every-part`, which together contain every test, and those of a release.
+"""The parts of `make test-release`, and the further ones with which they contain every test.
 
 A part should take under 30 minutes on two cores. Give one that takes longer more shards.
 `python3 -m tests.tools.parts release` (or `all`) prints their names, for the workflows' matrix.
@@ -15,17 +15,15 @@ from tests.tools.settings import SETTINGS, VARIABLE, WITH_MISTAKES
 
 PYTEST = "python -m pytest -q -rfE --tb=short --dist loadfile --max-worker-restart=0 --listed-skips"
 # Each worker has labs of its own to fill, so the rate limit is lifted.
-BEHIND_MOCK_HUB = "python -m tests.online --pull-limit 10000"
-SHORT_DOCKER = " ".join(f"chapter:{number:02}" for number in (0, 2, 5, 7, 8, 9, 10, 25))
-AS_USER = "python tests/rootless/as_user.py --path {programs}"
-COURSE = "python -m tests.rootless.course --listed-skips"
+BEHIND_MOCK_HUB = "python -m tests.support.online --pull-limit 10000"
+AS_USER = "python -m tests.tools.rootless.as_user --path {programs}"
+COURSE = "python -m tests.tools.rootless.course"
 
 # Starts of paths.
 MANUAL = ("docs/", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md")
 PROSE = (*MANUAL, "README.md")
-OTHER_TESTS = tuple(
-    f"tests/{name}/" for name in ("bench", "browser", "differential", "system", "unit", "wire")
-)
+OTHER_TESTS = ("tests/bench/", "tests/browser/", "tests/lab/", "tests/unit/")
+NOT_FOR_LABS = (*PROSE, "tests/bench/", "tests/browser/")
 
 
 @dataclass(frozen=True)
@@ -35,9 +33,10 @@ class Part:
     """In a command, {programs} stands for the directories of `programs`, as in PATH, and
     {journal} for the file with each test's outcome."""
     programs: tuple[str, ...] = ("clients", "kubernetes")
-    """Names for tests/install-programs, in the order of PATH."""
-    targets: tuple[str, ...] = ()
-    """Further targets of the Makefile that install what it needs."""
+    """Names for tests/tools/install-programs, in the order of PATH."""
+    packages: tuple[str, ...] = ()
+    """Further lists of OS packages."""
+    needs_kernel: bool = False
     unread: tuple[str, ...] = PROSE
     """Starts of the paths whose change leaves a pass valid. Every other file is an input."""
     is_per_lesson: bool = False
@@ -46,6 +45,11 @@ class Part:
     @property
     def is_pytest(self) -> bool:
         return PYTEST in self.command
+
+    @property
+    def can_record(self) -> bool:
+        """`--record` needs workers, and this clone rather than an ordinary user's copy."""
+        return self.is_pytest and AS_USER not in self.command and " -n 0 " not in self.command
 
 
 def shards(count: int, part: Part) -> list[Part]:
@@ -56,15 +60,20 @@ def shards(count: int, part: Part) -> list[Part]:
     return parts
 
 
-def pytest(paths: str, *, without: str = "", workers: int | str = "auto") -> str:
-    """Return the command for paths below tests/."""
+def pytest(tiers: str, paths: str, *, without: str = "", workers: int | str = "auto") -> str:
+    """Return the command for paths below tests/, without the tests for the mock Docker Hub."""
     arguments = [f"tests/{path}" for path in paths.split()]
     arguments += [f"--ignore=tests/{path}" for path in without.split()]
-    return f"{PYTEST} --journal={{journal}} -n {workers} {shlex.join(arguments)}"
+    options = f"--journal={{journal}} -n {workers} --tier {tiers} -m 'not online'"
+    return f"{PYTEST} {options} {shlex.join(arguments)}"
+
+
+def online(tiers: str, paths: str) -> str:
+    return f"{BEHIND_MOCK_HUB} {pytest(tiers, paths).replace('not online', 'online')}"
 
 
 def course(options: str, items: str) -> str:
-    return f"{AS_USER} {options} {COURSE} {items}"
+    return f"{AS_USER} {options} {COURSE} --listed-skips {items}"
 
 
 def lessons(name: str) -> Part:
@@ -79,96 +88,80 @@ def lessons(name: str) -> Part:
         options.append("--no-clients")
     command = (
         f"{AS_USER} {' '.join(options)} env {VARIABLE}={name} {PYTEST} -n auto"
-        " -p no:cacheprovider --machine-network tests/notebooks/in_a_setting.py"
+        " -p no:cacheprovider --machine-network tests/course/in_a_setting.py"
     )
     if name == WITH_MISTAKES:
-        command = f"{BEHIND_MOCK_HUB} {pytest('notebooks')} -m online"
+        command = online("long,release", "course")
     return Part(name, command, unread=PROSE + OTHER_TESTS, is_per_lesson=True)
 
 
-DRILLS = "wire/test_drills.py wire/test_drills_across_a_stop.py"
-PROJECT, HUB = "wire/test_project.py", "browser/test_jupyterhub.py"
-OWN_KERNEL = "wire/test_moving.py wire/test_own_kernel.py wire/test_pod.py"
-REAL_TOOLS = "differential real_tools"
-REAL_PROGRAMS = ("docker", "clients", "kubernetes")
+BROWSER = ("tests/browser/apt.txt",)
+# Outside tests/unit, only these run commands that they read from README or the manual.
+DOCUMENTED = "course/docs"
+HUB = "browser/jupyter/test_jupyterhub.py"
+OWN_KERNEL = " ".join(f"lab/daemon/uml/test_{name}.py" for name in ("moving", "own_kernel", "pod"))
+SHORT_DOCKER = " ".join(f"chapter:{number:02}" for number in (0, 2, 5, 7, 8, 9, 10, 25))
+CONFINED_ITEMS = "chapter:08 chapter:13 chapter:17 rehearsal:25 rehearsal:build-runtime"
+OFFLINE_ITEMS = "chapter:03 solution drill:in_a_terminal"
 USER_TESTS = (
     "-p no:cacheprovider -k an_ordinary_users "
-    "tests/system/host/machine/test_outbound.py tests/wire/test_moving.py"
+    "tests/lab/host/isolation/machine/test_outbound.py tests/lab/daemon/uml/test_moving.py"
 )
-CONFINED_ITEMS = "chapter:08 chapter:13 chapter:17 rehearsal:25 rehearsal:build-runtime"
-BROWSER = ("packages-browser", ".venv/.site")
-# A directory that no other part names belongs to the part "system".
-NOT_SYSTEM = f"unit sim faults wire notebooks browser platforms readme {REAL_TOOLS}"
-# Outside tests/unit, only these run commands that they read from README or the manual.
-DOCUMENTED = "notebooks/test_documented_commands.py"
-UPGRADE = "notebooks/test_upgrade.py"
-# What guards a mark: each variant in a lab, each variant in the grader, and the recorded answers.
-VARIANTS = "wire/test_incidents.py wire/test_lazy_repairs.py"
-VARIANTS_ONLINE = f"{BEHIND_MOCK_HUB} {pytest('wire/test_incidents.py')}"
-VARIANT_MARKS = "notebooks/test_incident_levels.py"
-ANSWERS = "notebooks/test_exercise_answers.py notebooks/test_task_answers.py"
-LOST_WRITES = "wire/test_lost_write_matrix.py"
-ENTRY_POINTS = "wire/test_entry_points.py"
-NOT_WIRE = f"{DRILLS} {PROJECT} {OWN_KERNEL} {VARIANTS} {LOST_WRITES} {ENTRY_POINTS}"
-NOT_NOTEBOOKS = f"{DOCUMENTED} {UPGRADE} {VARIANT_MARKS} {ANSWERS}"
-# The other comparisons with recorded answers need no lab, and are among the unit tests.
-RECORDED = (
-    "wire/test_buildkit.py::test_dockerfiles_build_as_docker_engine_was_recorded_building_them "
-    "wire/test_swarm_failures.py::test_every_difference_from_the_recording_has_a_reason "
-    "wire/test_kube_real_nodes.py::test_every_difference_from_the_recording_has_a_reason "
-    "wire/test_swarm_recorded.py"
-)
-NOT_FOR_LABS = (*PROSE, "tests/bench/", "tests/browser/")
-WITH_A_LAB = pytest(".", without=f"unit sim browser {DOCUMENTED}")
+WITH_A_LAB = pytest("quick,long", "lab course external", without=DOCUMENTED)
 
-# The first four contain the quick and long tiers, apart from the lessons.
 RELEASE = [
     Part("check", "make check WERROR=ON", programs=(), unread=()),
-    Part("unit", pytest(f"unit sim {DOCUMENTED}"), unread=()),
-    Part("labs", f"{WITH_A_LAB} --tier quick,long -m 'not online'", unread=NOT_FOR_LABS),
-    Part("walks", f"{pytest('browser')} --tier long", targets=("packages-browser",)),
+    Part("unit", pytest("quick,long,release", f"unit {DOCUMENTED}"), unread=()),
+    Part("labs", WITH_A_LAB, unread=NOT_FOR_LABS),
+    Part("walks", pytest("quick,long,release", "browser"), packages=BROWSER),
     *map(lessons, SETTINGS),
-    Part("readme", pytest("readme", workers=0), unread=MANUAL + OTHER_TESTS),
-    Part("recorded", pytest(RECORDED)),
-    Part("entry-points", pytest(ENTRY_POINTS), unread=NOT_FOR_LABS),
-    *shards(4, Part("upgrade", pytest(UPGRADE), unread=PROSE + OTHER_TESTS)),
-    *shards(3, Part("variants", pytest(VARIANTS), unread=NOT_FOR_LABS)),
-    *shards(2, Part("variants-online", VARIANTS_ONLINE, unread=NOT_FOR_LABS)),
+    Part("readme", pytest("release", "external", workers=2), unread=MANUAL + OTHER_TESTS),
     Part("milestones", course("--downloads", "milestone"), unread=PROSE + OTHER_TESTS),
     Part("milestones-online", course("--online", "milestone"), unread=PROSE + OTHER_TESTS),
-    *shards(4, Part("variant-marks", pytest(VARIANT_MARKS), unread=PROSE + OTHER_TESTS)),
-    *shards(2, Part("answers", pytest(ANSWERS), unread=PROSE + OTHER_TESTS)),
-    *shards(2, Part("lost-writes", pytest(LOST_WRITES), unread=NOT_FOR_LABS)),
-    *shards(5, Part("faults", pytest("faults"), unread=NOT_FOR_LABS)),
+    Part("release-lab", pytest("release", "lab"), unread=NOT_FOR_LABS),
+    Part("release-online", online("release", "lab"), unread=NOT_FOR_LABS),
+    Part("release-course", pytest("release", "course", without=DOCUMENTED), unread=NOT_FOR_LABS),
 ]
 PARTS = [
     *RELEASE,
-    *shards(3, Part("system", pytest(".", without=NOT_SYSTEM))),
-    *shards(4, Part("wire", pytest("wire", without=NOT_WIRE))),
-    *shards(5, Part("drills", pytest(DRILLS))),
-    *shards(2, Part("project", pytest(PROJECT))),
-    *shards(8, Part("notebooks", f"{pytest('notebooks', without=NOT_NOTEBOOKS)} -m 'not online'")),
-    *shards(4, Part("browser", pytest("browser", without=HUB), targets=BROWSER, unread=())),
+    Part("slow-unit", pytest("slow", "unit external/native"), unread=()),
+    *shards(14, Part("slow-lab", pytest("slow", "lab", without=OWN_KERNEL))),
+    *shards(12, Part("slow-course", pytest("slow", "course"), unread=())),
+    *shards(
+        4, Part("slow-browser", pytest("slow", "browser", without=HUB), packages=BROWSER, unread=())
+    ),
     Part("site", "make site CHAPTERS=01", programs=(), unread=()),
     Part("dist", "make dist", programs=(), unread=()),
-    Part("hub", pytest(HUB, workers=0), programs=("hub",), targets=("packages-browser",)),
-    *shards(2, Part("real-tools", pytest(REAL_TOOLS), programs=REAL_PROGRAMS)),
-    *shards(5, Part("rootless", course("--online", "chapter rehearsal"))),
+    Part("hub", pytest("slow", HUB, workers=0), programs=("hub",), packages=BROWSER),
     *shards(
         2,
-        Part("rootless-offline", course("--downloads", "chapter:03 solution drill:in_a_terminal")),
+        Part(
+            "real-tools",
+            pytest("slow", "external/daemon external/notebooks"),
+            programs=("docker", "clients", "kubernetes"),
+        ),
     ),
-    Part("one-id", f"{AS_USER} --one-id --online python -m tests.rootless.course {SHORT_DOCKER}"),
-    Part("rootless-network", "make test-rootless ITEMS='--listed-skips containers'", programs=()),
+    *shards(5, Part("rootless", course("--online", "chapter rehearsal"))),
+    *shards(2, Part("rootless-offline", course("--downloads", OFFLINE_ITEMS))),
+    Part("one-id", f"{AS_USER} --one-id --online {COURSE} {SHORT_DOCKER}"),
+    Part("rootless-containers", course("--downloads", "containers")),
+    Part("rootless-outbound", f"{AS_USER} --mock-network python -m tests.tools.rootless.outbound"),
+    Part("late-network", f"{AS_USER} --online sh tests/tools/rootless/late_network.sh"),
     Part("as-user", f"{AS_USER} --mock-network python -m pytest -q --listed-skips {USER_TESTS}"),
     Part("cgroup-v2", course("--cgroup-v2 --downloads", "containers rehearsal:03")),
     Part("confined", course("--confined --one-id --online", CONFINED_ITEMS)),
     Part("debian-13", ".ci/debian-13", programs=(), unread=()),
-    *shards(3, Part("platforms", pytest("platforms", workers=0), targets=("packages-platforms",))),
-    Part("vm", "make test-vm", programs=()),
+    *shards(
+        3,
+        Part(
+            "platforms",
+            pytest("slow", "external/setup", workers=0),
+            packages=("tests/external/setup/apt.txt",),
+        ),
+    ),
+    Part("vm", "python tests/tools/vm/run.py", programs=(), packages=("tests/tools/vm/apt.txt",)),
     # These come last, because later tests would find the built kernel instead of Debian's.
-    Part("kernel", "make kernel", programs=()),
-    *shards(5, Part("own-kernel", pytest(OWN_KERNEL), targets=("kernel",))),
+    *shards(5, Part("own-kernel", pytest("quick,long,slow", OWN_KERNEL), needs_kernel=True)),
 ]
 SELECTIONS = {"release": RELEASE, "all": PARTS}
 

@@ -1,4 +1,4 @@
-"""Run the parts of `make test-every-part` that have not passed with their inputs as they are now.
+"""`make test-release`: run the parts that have not passed with their inputs as they are now.
 
 An interrupted part of pytest goes on where it stopped. A part with a failure starts again from its
 beginning, so a pass never contains a retry. A changed lesson repeats only its own runs.
@@ -20,15 +20,23 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from labkit.base.files.stored_file import lock_file, replace_file
-from tests.plugins.scheduling import read_journal
-from tests.rootless.as_user import tracked_files
+from tests.support.plugins.scheduling import read_journal
+from tests.support.project import project_files
+from tests.support.record import RECORD
 from tests.support.seed import SEED
 from tests.tools.parts import PARTS, RELEASE, Part
+from tests.tools.run_tests import (
+    NO_TESTS,
+    PROGRAMS,
+    ROOT,
+    build_mock_images,
+    call,
+    install_packages,
+    with_programs,
+)
 from tests.tools.settings import LESSONS
 
-ROOT = Path(__file__).resolve().parents[2]
 RESULTS = ROOT / "build/test-all"
-PROGRAMS = Path("/var/cache/labkit-tests")  # an ordinary user may be unable to read this clone
 LIMIT_MINUTES = 30
 
 
@@ -58,9 +66,8 @@ def current_revision() -> str:
 
 
 def hash_files() -> dict[str, str]:
-    return {
-        name: hashlib.sha256((ROOT / name).read_bytes()).hexdigest() for name in tracked_files()
-    }
+    names = [name for name in project_files(ROOT) if name != RECORD]
+    return {name: hashlib.sha256((ROOT / name).read_bytes()).hexdigest() for name in names}
 
 
 def inputs_of(part: Part, files: dict[str, str]) -> dict[str, str]:
@@ -98,45 +105,41 @@ def valid_outcomes(part: Part, changes: list[str]) -> dict[str, str]:
 
 
 def select(names: list[str]) -> list[Part]:
-    """Return the parts with these names; `wire` stands for `wire-1`, `wire-2` and so on."""
+    """Return the parts with these names; `slow-lab` stands for `slow-lab-1` and so on."""
     selected = []
     for name in names:
         matches = [part for part in PARTS if re.fullmatch(rf"{re.escape(name)}(-\d+)?", part.name)]
         if not matches:
-            sys.exit(f"There is no part {name!r}. `make test-every-part PARTS=--list` lists them.")
+            sys.exit(
+                f"There is no part {name!r}. `make test-release ARGS='--all --list'` lists them."
+            )
         selected += matches
     return selected
 
 
-def execute(part: Part) -> bool:
+def execute(part: Part, *, record: bool) -> bool:
     """Install what a part needs, run it, and return whether all of that succeeded."""
-    programs = [str(PROGRAMS / name / "bin") for name in part.programs]
-    path = [str(Path(sys.executable).parent), *programs, os.environ["PATH"]]
-    environment = {**os.environ, "PATH": ":".join(path), "LABKIT_OFFLINE": "images"}
+    install_packages(*part.packages)
+    if part.needs_kernel and call(["make", "kernel"]):
+        return False
+    programs = with_programs(*part.programs)
+    path = [str(Path(sys.executable).parent), programs, os.environ["PATH"]]
+    environment = {**os.environ, "PATH": ":".join(filter(None, path)), "LABKIT_OFFLINE": "images"}
     if "docker" in part.programs:
         environment["DOCKER_CONFIG"] = str(PROGRAMS / "docker/config")
-    if part.targets and subprocess.call(["make", *part.targets], cwd=ROOT):
-        return False
-    if subprocess.call([ROOT / "tests/install-programs", PROGRAMS, *part.programs]):
-        return False
-    values = {"programs": ":".join(programs), "journal": journal_of(part)}
+    values = {"programs": programs, "journal": journal_of(part)}
     command = [word.format(**values) for word in shlex.split(part.command)]
-    accepted = [0]
-    if read_journal(journal_of(part)):
-        accepted.append(5)  # no test is left
-    process = subprocess.Popen(command, cwd=ROOT, env=environment)
-    try:
-        return process.wait() in accepted
-    except KeyboardInterrupt:
-        process.wait()  # it has received Ctrl-C too, and needs the time to stop its labs
-        raise
+    if record and part.can_record:
+        command.append("--record")
+    accepted = [0, NO_TESTS] if read_journal(journal_of(part)) else [0]
+    return call(command, environment) in accepted
 
 
 def has_passed(part: Part, files: dict[str, str]) -> bool:
     return Result.read(part).state == "passed" and not changed_inputs(part, files)
 
 
-def run(part: Part, revision: str, files: dict[str, str]) -> None:
+def run(part: Part, revision: str, files: dict[str, str], *, record: bool = False) -> None:
     if has_passed(part, files):
         return
     outcomes = valid_outcomes(part, changed_inputs(part, files))
@@ -148,7 +151,7 @@ def run(part: Part, revision: str, files: dict[str, str]) -> None:
     print(f"\n== {part.name}", flush=True)
     start = time.monotonic()
     try:
-        result.state = "passed" if execute(part) else "FAILED"
+        result.state = "passed" if execute(part, record=record) else "FAILED"
     finally:
         result.seconds += time.monotonic() - start
         result.write(part)
@@ -168,13 +171,23 @@ def describe(part: Part, files: dict[str, str]) -> str:
     return line.rstrip()
 
 
-def run_all(parts: list[Part]) -> None:
+def prepare() -> None:
+    """Install what most parts need."""
+    install_packages("tests/apt.txt", "tests/apt-long.txt")
+    pip = [sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
+    peers = ["--constraint=constraints.txt", "distributed", "nbgrader"]
+    subprocess.run([*pip, *peers], cwd=ROOT, check=True)
+    build_mock_images()
+
+
+def run_all(parts: list[Part], *, record: bool) -> None:
     RESULTS.mkdir(parents=True, exist_ok=True)
     with open(RESULTS / "lock", "w") as lock:
         if not lock_file(lock, timeout_s=0):
-            sys.exit("`make test-every-part` is already running in this clone. Wait until it ends.")
+            sys.exit("`make test-release` is already running in this clone. Wait until it ends.")
+        prepare()
         for part in parts:
-            run(part, current_revision(), hash_files())
+            run(part, current_revision(), hash_files(), record=record)
 
 
 def report(parts: list[Part]) -> bool:
@@ -192,18 +205,21 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", metavar="PART")
     parser.add_argument("--list", action="store_true", help="only show each part's latest result")
-    parser.add_argument("--release", action="store_true", help="only the parts of a release")
+    parser.add_argument("--all", action="store_true", help="also the parts of the nightly run")
+    parser.add_argument("--record", action="store_true", help="renew what `make verify` selects by")
     args = parser.parse_args()
-    parts = select(args.names) or (RELEASE if args.release else PARTS)
+    parts = select(args.names) or (PARTS if args.all else RELEASE)
     if args.list:
         report(parts)
         return 0
     if os.geteuid() != 0:
-        sys.exit("This needs root. `make test-in-one-run` runs what an ordinary user can.")
+        sys.exit("This needs root. An ordinary user can run `make test TIER=quick,long,release`.")
     try:
-        run_all(parts)
+        run_all(parts, record=args.record)
     except KeyboardInterrupt:
         sys.exit("\nInterrupted. The same command goes on from here.")
+    except subprocess.CalledProcessError:
+        sys.exit("Cannot install what the tests need; the reason is above.")
     print()
     return 0 if report(parts) else 1
 

@@ -1,6 +1,7 @@
 """The conditions under which a release runs each lesson.
 
-Every lesson runs in three settings, and every pair of conditions meets in some setting.
+Every lesson runs once behind the mock Docker Hub and once on stand-ins, and some a third time, so
+that every pair of conditions meets in a chapter and in an exercise.
 `python -m tests.tools.settings` prints the plan.
 """
 
@@ -24,7 +25,7 @@ class Setting(NamedTuple):
     kernel: Literal["machine", "own"]
     """A lab uses its own kernel in an ordinary container, where a user also has only one ID."""
     network: Literal["direct", "proxy"]
-    """Both have a search domain. The proxy comes with the rest of tests/plugins/used_home.py."""
+    """Both have a search domain. The proxy comes with the rest of plugins/used_home.py."""
     images: Literal["hub", "stand-ins"]
     client: Literal["labkit", "real"]
     """Whether the real docker and kubectl are installed. The magics always use labkit's."""
@@ -42,26 +43,24 @@ SETTINGS = {
     "container-user": Setting("user", "own", "proxy", "hub", "labkit", "terminal"),
     "container-root": Setting("root", "own", "direct", "stand-ins", "real", "cells"),
 }
-# A lesson takes about five times as long in the lab's own kernel, so that runs a sample of each
-# subject: building, networks, Compose, Swarm and Kubernetes.
-AS_CONTAINER_USER = (
-    *(f"notebooks/{number}" for number in ("05", "08", "13", "17")),
-    *(f"exercises/{number}" for number in ("02", "09", "12", "15")),
-)
-AS_CONTAINER_ROOT = ("notebooks/03", "notebooks/18", "exercises/07", "exercises/build-runtime")
+# A lesson takes about five times as long in the lab's own kernel, so that runs a sample of the
+# subjects: building, Compose, Swarm, Kubernetes, and a runtime that makes its own namespaces.
+AS_CONTAINER_USER = ("notebooks/05", "notebooks/13", "exercises/09", "exercises/15")
+AS_CONTAINER_ROOT = ("notebooks/03", "exercises/build-runtime")
+THIRD_RUNS = ("laptop", None, None, None, None, "campus", None, None, None)
+"""Every lesson has run behind the mock Docker Hub already, so a user tries only some there."""
 
 
 def settings_of(lesson: str) -> list[str]:
     """Return a lesson's settings. Outside the container, they alternate with the seed."""
-    if lesson.startswith(AS_CONTAINER_USER):
-        return [WITH_MISTAKES, "container-user", "server"]
+    turn = LESSONS.index(lesson) + SEED
+    on_stand_ins = "firewall" if turn % 2 else "server"
     if lesson.startswith(AS_CONTAINER_ROOT):
-        return [WITH_MISTAKES, "container-root", "laptop"]
-    # A chapter and its exercise, which have the same name, get different settings.
-    turn = sum(Path(lesson).name[:2].encode()) + lesson.startswith("exercises/") + SEED
-    if turn % 2:
-        return [WITH_MISTAKES, "laptop", "firewall"]
-    return [WITH_MISTAKES, "server", "campus"]
+        on_stand_ins = "container-root"
+    third = THIRD_RUNS[turn % len(THIRD_RUNS)]
+    if lesson.startswith(AS_CONTAINER_USER):
+        third = "container-user"
+    return [WITH_MISTAKES, on_stand_ins, *filter(None, [third])]
 
 
 def lessons_in(setting: str) -> list[str]:

@@ -7,7 +7,7 @@ import shlex
 import subprocess
 import sys
 import tempfile
-from collections import defaultdict
+from collections import Counter
 from itertools import combinations, product
 from pathlib import Path
 from typing import get_args, get_type_hints
@@ -15,9 +15,10 @@ from typing import get_args, get_type_hints
 import pytest
 import yaml
 
-from tests.plugins.scheduling import read_journal, unit_of
+from tests.support.plugins.scheduling import read_journal, unit_of
+from tests.support.plugins.tiers import TIERS, possible_tiers
 from tests.tools import run_parts
-from tests.tools.parts import PARTS, RELEASE, Part
+from tests.tools.parts import BEHIND_MOCK_HUB, PARTS, RELEASE, Part
 from tests.tools.run_parts import ROOT, Result, journal_of
 from tests.tools.settings import LESSONS, SETTINGS, Setting, settings_of
 
@@ -30,17 +31,30 @@ def results(tmp_path, monkeypatch):
     monkeypatch.setattr(run_parts, "RESULTS", tmp_path)
 
 
-def files_run_whole(parts):
-    """Return the test files of which these parts together run every test, whatever its tier."""
-    by_markers = defaultdict(set)
+def runs_of(parts):
+    """Return how often these parts run each file's tests of each tier, online or not."""
+    runs = Counter()
     for part in parts:
         words = shlex.split(part.command)
-        if not part.is_pytest or "--tier" in words or "-k" in words:
-            continue
-        arguments = words[words.index("pytest") + 1 :]
-        markers = arguments[arguments.index("-m") + 1] if "-m" in arguments else ""
-        by_markers[markers] |= files_selected_by(arguments)
-    return by_markers[""] | (by_markers["online"] & by_markers["not online"])
+        is_later_shard = "--shard" in words and not words[-1].startswith("1/")
+        if "--tier" in words and not is_later_shard:
+            arguments = words[words.index("pytest") + 1 :]
+            tiers = arguments[arguments.index("--tier") + 1].split(",")
+            runs.update(product(files_selected_by(arguments), tiers, ["online" in arguments]))
+    return runs
+
+
+def existing(tiers):
+    """Return the files, tiers and networks for which there may be tests."""
+    combinations = set()
+    for file in TEST_FILES:
+        for tier in possible_tiers(ROOT, file) & set(tiers):
+            combinations.add((file, tier, False))
+            if tier in ("long", "release") and re.search(
+                r"mark\.online\b", (ROOT / file).read_text()
+            ):
+                combinations.add((file, tier, True))
+    return combinations
 
 
 def files_selected_by(arguments):
@@ -72,19 +86,17 @@ def parts_of_workflow(name):
 def test_the_nightly_workflow_runs_every_test():
     parts = parts_of_workflow("nightly.yml")
     assert parts == PARTS
-    assert files_run_whole(parts) == TEST_FILES != set()
+    assert runs_of(parts).keys() >= existing(TIERS) != set()
 
 
 def test_the_release_workflow_runs_every_variant_and_every_recorded_answer():
     parts = parts_of_workflow("release.yml")
     assert parts == RELEASE
-    assert files_run_whole(parts) >= {
-        "tests/wire/test_incidents.py",
-        "tests/wire/test_lazy_repairs.py",
-        "tests/notebooks/test_incident_levels.py",
-        "tests/notebooks/test_exercise_answers.py",
-        "tests/notebooks/test_task_answers.py",
-    }
+    runs = runs_of(parts)
+    assert {runs[tests] for tests in existing(["quick", "long", "release"])} == {1}
+    for name in ("test_incidents", "test_incident_levels", "test_exercise_answers"):
+        [file] = [file for file in TEST_FILES - files_in(["tests/unit"]) if Path(file).stem == name]
+        assert "release" in possible_tiers(ROOT, file)
 
 
 def test_no_part_has_more_shards_than_its_tests_can_fill():
@@ -106,9 +118,10 @@ def test_no_part_has_more_shards_than_its_tests_can_fill():
 def test_a_release_runs_everything_behind_the_mock_hub_and_on_stand_ins():
     for lesson in LESSONS:
         assert {SETTINGS[name].images for name in settings_of(lesson)} == {"hub", "stand-ins"}
-    for subject in ("tests/wire/test_incidents.py", "milestone"):
+    for subject in ("tests/lab", "milestone"):
         commands = [part.command for part in RELEASE if subject in shlex.split(part.command)]
-        assert {"online" in command for command in commands} == {True, False}, subject
+        online = {BEHIND_MOCK_HUB in command or "--online" in command for command in commands}
+        assert online == {True, False}, subject
 
 
 def test_a_release_waits_for_the_course_on_the_real_docker_hub():
@@ -166,16 +179,15 @@ def test_every_pair_of_conditions_meets_in_a_chapter_and_in_an_exercise():
             assert pairs == set(product(values[first], values[second])), (first, second)
 
 
-def test_the_three_runs_of_a_lesson_differ_in_five_conditions_or_all_six():
+def test_the_runs_of_a_lesson_differ_in_three_conditions_or_more():
     for lesson in LESSONS:
-        first, second, third = (SETTINGS[name] for name in settings_of(lesson))
-        varied = [values for values in zip(first, second, third, strict=True) if len({*values}) > 1]
-        assert len(varied) >= 5, lesson
+        conditions = zip(*(SETTINGS[name] for name in settings_of(lesson)), strict=True)
+        assert len([values for values in conditions if len({*values}) > 1]) >= 3, lesson
 
 
 def test_a_name_selects_its_shards_and_no_other_part():
-    names = [part.name for part in run_parts.select(["rootless", "wire-2"])]
-    assert {"rootless-1", "rootless-2", "wire-2"} <= set(names)
-    assert {"rootless-network", "wire-1"}.isdisjoint(names)
-    with pytest.raises(SystemExit, match="no part 'wir'"):
-        run_parts.select(["wir"])
+    names = [part.name for part in run_parts.select(["rootless", "slow-lab-2"])]
+    assert {"rootless-1", "rootless-2", "slow-lab-2"} <= set(names)
+    assert {"rootless-outbound", "slow-lab-1"}.isdisjoint(names)
+    with pytest.raises(SystemExit, match="no part 'slow'"):
+        run_parts.select(["slow"])
