@@ -106,8 +106,8 @@ def _pytest(stage: Stage, arguments: list[str]) -> int:
 
 def run(
     plan: list[tuple[str, str, str | None]], arguments: list[str], *, retry: bool = False
-) -> bool:
-    """Run each file, tier and lesson of the plan, and return whether all have passed."""
+) -> int:
+    """Run each file, tier and lesson of the plan, and return a status of pytest."""
     files, tiers = sorted({file for file, _, _ in plan}), {tier for _, tier, _ in plan}
     provide(files, tiers)
     statuses = []
@@ -129,10 +129,8 @@ def run(
                 status = _pytest(stage, [*selection, *again])
             statuses.append(status)
             if status not in (0, NO_TESTS):
-                return False
-    if 0 not in statuses:
-        print("No test has run: none is selected by these arguments.", file=sys.stderr)
-    return 0 in statuses
+                return status
+    return 0 if 0 in statuses else NO_TESTS
 
 
 def main() -> int:
@@ -151,10 +149,12 @@ def main() -> int:
         if any(map(Path(file).is_relative_to, paths or ["tests"])):
             plan += [(file, tier, None) for tier in possible_tiers(ROOT, file) & set(args.tier)]
     arguments = [word for word in others if word not in paths]
-    has_passed = run(plan, arguments, retry=args.retry)
-    if args.tier == ["quick"]:
+    status = run(plan, arguments, retry=args.retry)
+    if status == NO_TESTS:
+        print(f"No test of the tier {','.join(args.tier)} is selected. TIER= names another.")
+    elif args.tier == ["quick"]:
         print("Not run: the linters and the longer tests. `make verify` selects them for a change.")
-    return 0 if has_passed else 1
+    return status
 
 
 if __name__ == "__main__":

@@ -17,7 +17,7 @@ from tests.support.plugins.scheduling import unit_of
 from tests.support.plugins.workers import usable_cores, workers_for
 from tests.support.project import Project, find_imports
 from tests.support.record import read_record
-from tests.tools.run_tests import ROOT, run
+from tests.tools.run_tests import NO_TESTS, ROOT, run
 from tests.tools.selection import Choice, Selector, within_budget
 
 UNCHECKED = (".md", ".ipynb", ".png", ".gif")
@@ -50,6 +50,15 @@ def default_base(root: Path) -> str:
     command = ["git", "rev-parse", "--quiet", "--verify", "origin/main"]
     has_remote = subprocess.run(command, cwd=root, capture_output=True, check=False).returncode == 0
     return "origin/main" if has_remote else "main"
+
+
+def in_turn(choices: list[Choice]) -> list[list[Choice]]:
+    """The unit tests and the near ones run first, because a mistake most likely shows there."""
+    first, second = [], []
+    for choice in choices:
+        is_likely = choice.nearness or choice.is_own or choice.file.startswith("tests/unit/")
+        (first if is_likely else second).append(choice)
+    return [turn for turn in (first, second) if turn]
 
 
 def expected_seconds(choices: list[Choice]) -> float:
@@ -113,7 +122,7 @@ def main() -> int:
     more = f" and {len(changes) - LISTED} more" if len(changes) > LISTED else ""
     print(f"Changed since {args.base}: {', '.join(changes[:LISTED])}{more}")
     print(*describe(taken, left), sep="\n")
-    expected = minutes(expected_seconds(taken) + CHECK_S * is_checked)
+    expected = minutes(sum(map(expected_seconds, in_turn(taken))) + CHECK_S * is_checked)
     print(f"Expected: {expected} on {usable_cores()} cores{', with make check' * is_checked}.")
     if args.list:
         for choice in sorted(taken, key=lambda choice: choice.file):
@@ -122,8 +131,8 @@ def main() -> int:
     sys.stdout.flush()
     if is_checked and subprocess.call([ROOT / "tests/tools/check"]):
         return 1
-    plan = [(choice.file, choice.tier, choice.lesson) for choice in taken]
-    has_passed = not plan or run(plan, pytest_arguments)
+    plans = [[(c.file, c.tier, c.lesson) for c in choices] for choices in in_turn(taken)]
+    has_passed = all(run(plan, pytest_arguments) in (0, NO_TESTS) for plan in plans)
     print(f"{'Passed' if has_passed else 'FAILED'} after {minutes(time.monotonic() - start)}.")
     return 0 if has_passed else 1
 

@@ -36,6 +36,7 @@ from tests.course.conftest import ROOT, clients, temporary_lab
 from .kernel import Kernel
 from .shops import use_shops, world_of
 
+MODULE = "tests.support.learners.learner"
 OWN_NAME = "learners-own"
 CLUSTER_STATE = (
     "get pods,endpointslices,persistentvolumeclaims -o wide",
@@ -87,8 +88,7 @@ class Learner(Walkthrough):
             [
                 *self.problems,
                 f"steps: {'; '.join(self.actions)}",
-                "to repeat: python -m tests.support.learners.learner "
-                f"{self.lesson.number} {options}",
+                f"to repeat: python -m {MODULE} {self.lesson.number} {options}",
             ]
         )
 
