@@ -2,6 +2,11 @@
 
 The course's pages are those of `labkit course site`. The manual keeps the repository's layout, so
 the links that work in a checkout work on the site.
+
+Each chapter runs in a temporary lab, which takes about 40 minutes in all on two busy cores. The
+runs are kept in build/site-runs until the chapter's code or labkit's version changes. Chapter 24
+runs only if the upstream programs are installed. With `make site`, CHAPTERS=none only writes the
+pages, and REPOSITORY=URL fills in the address that readers clone.
 """
 
 from __future__ import annotations

@@ -4,6 +4,7 @@
 
 The exit status is 1 if build_survivors.toml does not explain one of them. Raft and the scheduler
 run in this process, the latter on an API server that only stores objects. The runtime needs a lab.
+For a survivor that is no right answer, add a scenario; a stricter one needs a new edition.
 """
 
 import argparse

@@ -5,6 +5,10 @@ several cells) or some text replaced (`replace`, pairs of old and new). `score` 
 grader gave it, and `unmet` names the checks that it failed. A file's `variants` are those of the
 exercise's incidents at that time. An answer with `only_levels` is graded without the incidents,
 which take most of the time. The exercises build-* have their planted mistakes elsewhere.
+
+Never calculate a mark: run the answer, read why it lost points, and record that. For each level,
+record two right answers that differ in kind from the solution, and a wrong one for each
+requirement.
 """
 
 import json

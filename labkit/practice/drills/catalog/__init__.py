@@ -1,4 +1,11 @@
-"""The scenarios and their faults. CONTRIBUTING.md has the steps for adding a fault."""
+"""The scenarios and their faults.
+
+To add a drill, declare a `Fault` or a `BuildTask` here, with what the lab must offer under `needs`.
+In tests/lab/practice/drills/drill_fakes.py, give a fault a plausible wrong repair. If it breaks the
+requirement `PAGE`, give it a `report` that describes the symptom; otherwise, add a workaround that
+only hides the symptom to `FAKES`. `make test TIER=slow ARGS="tests/lab/practice -k NAME"` proves
+that the repair passes and the fakes fail.
+"""
 
 from __future__ import annotations
 

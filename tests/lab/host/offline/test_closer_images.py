@@ -53,8 +53,8 @@ def programs_in(listing):
 
 def documented_versions():
     """Return the manual's locked and tested version of each image."""
-    manual = (ROOT / "docs/testing.md").read_text()
-    section = manual.partition("## The mock Docker Hub")[2].partition("\n## ")[0]
+    manual = (ROOT / "docs/machines.md").read_text()
+    section = manual.partition("### The official images")[2].partition("\n## ")[0]
     rows = re.findall(r"(?m)^\| `(\S+)` \| (\S+) \| ([^|]+) \|", section)
     return {name: (locked, tested) for name, locked, tested in rows}
 
