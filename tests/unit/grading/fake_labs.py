@@ -4,19 +4,20 @@ import json
 from contextlib import contextmanager
 from pathlib import Path
 
+from labkit.base.errors import NotFound
 from labkit.grading.runner import Grader
 from labkit.grading.sandbox.session import CellOutcome
 from labkit.grading.submissions.attempts import Submission
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.state.world import World
 from labkit.records.course.notebook_file import parse_notebook
+from tests.support.fake_lab import FakeLab
 from tests.system.grading import tiny
-from tests.unit.lessons.checks.fake_api import FakeApi
 
 SOLVED = f"{tiny.SUM}\n{tiny.WORDS}"
 
 
-class FakeLab:
+class InProcessLab:
     """A lab and its shell. A cell can call `record` and `check`, and change `lab` and `outcome`."""
 
     time_factor = 1.0
@@ -38,7 +39,7 @@ class FakeLab:
         self.is_ready = True
 
     def clients(self, _timeout_s=20):
-        return self.labs.docker, self.labs.api
+        return self.labs.docker.bounded_client(), self.labs.api.bounded_client()
 
     def daemon_pid(self):
         return 0
@@ -62,10 +63,12 @@ class FakeLabs:
 
     def __init__(self):
         self.opened, self.stuck_cgroups, self.graders = [], [], []
-        self.docker, self.api = FakeApi(), FakeApi()
+        absent = NotFound("no such object")
+        self.docker = FakeLab({"/(containers|images)/.*json|/networks|/volumes": absent})
+        self.api = FakeLab({"/v1/(activity|internal-errors|obstacle)": absent})
 
     def open(self, _exercise, *, attachments=(), **_):
-        self.opened.append(FakeLab(self, attachments))
+        self.opened.append(InProcessLab(self, attachments))
         return self.opened[-1]
 
     @contextmanager

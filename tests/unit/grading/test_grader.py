@@ -21,7 +21,7 @@ from labkit.records.course.judged_by import JudgedBy
 from labkit.records.course.notebook_file import Attachment
 from labkit.records.labs.incident_records import VariantRecord
 from tests.system.grading import tiny
-from tests.unit.grading.fake_labs import SOLVED, FakeLab, submission, tiny_grader
+from tests.unit.grading.fake_labs import SOLVED, InProcessLab, submission, tiny_grader
 
 
 @pytest.fixture
@@ -241,7 +241,7 @@ def test_a_wrong_answer_is_replayed_once(grader):
 def test_the_checks_get_the_release_and_the_variant_that_the_work_records(grader, monkeypatch):
     variant = VariantRecord(3, "volumes-owner", 7)
     monkeypatch.setattr(runner, "incident_names", lambda _: ["volumes"])
-    monkeypatch.setattr(FakeLab, "world", worlds := MagicMock(return_value=World(None)))
+    monkeypatch.setattr(InProcessLab, "world", worlds := MagicMock(return_value=World(None)))
     receipt = Receipt(judged_by=JudgedBy(labkit="0.8.0"))
     grader.grade(submission(SOLVED, receipt=receipt, variants={"volumes": variant}))
     assert worlds.call_args.kwargs["variants"] == {"volumes": variant}

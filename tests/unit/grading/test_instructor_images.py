@@ -15,7 +15,7 @@ from labkit.grading import downloads, self_check
 from labkit.grading.findings import missing_images
 from labkit.host.offline.catalog import Catalog
 from labkit.host.offline.pull import _not_available_error
-from tests.unit.commands.fake_daemon import FakeEngine
+from tests.support.fake_lab import FakeLab
 
 
 class Sandbox:
@@ -141,7 +141,7 @@ def fill(sandbox, tmp_path):
 
 
 def test_a_running_labs_image_is_taken_and_the_store_is_shut_down_cleanly(own_lab, tmp_path):
-    engine, sandbox = FakeEngine(), Sandbox({}, {"mine:1": "sha256:2"})
+    engine, sandbox = FakeLab(), Sandbox({}, {"mine:1": "sha256:2"})
     engine.on("GET", "/images/mine(:|%3A)1/json", {"Id": "sha256:2"})
     with engine.serving(own_lab.docker_socket):
         assert fill(sandbox, tmp_path) == []

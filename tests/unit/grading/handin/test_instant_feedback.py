@@ -14,8 +14,8 @@ from labkit.grading.handin import instant
 from labkit.grading.handin.last_check import remember_check
 from labkit.lessons.checks.state.errors import Missing, NotGradableHere
 from labkit.records.course.answers import record
+from tests.support.fake_lab import FakeLab
 from tests.system.grading import tiny
-from tests.unit.commands.fake_daemon import FakeEngine
 
 
 @pytest.fixture
@@ -91,7 +91,7 @@ def test_another_level_that_has_passed_keeps_its_time(folder):
 
 def test_the_ids_of_the_exercises_images_are_recorded(folder, lab_paths):
     (folder / "exercise.toml").write_text('images = ["busybox"]')
-    engine = FakeEngine()
+    engine = FakeLab()
     engine.on("GET", "/images/busybox/json", {"Id": "sha256:1"})
     with engine.serving(lab_paths.docker_socket):
         assert instant.check().images == {"busybox": "sha256:1"}
@@ -147,13 +147,12 @@ def test_hints_come_one_at_a_time_for_the_first_failing_check():
 def test_another_cluster_is_named_and_a_check_of_the_labs_nodes_is_not_gradable(
     tmp_path, monkeypatch
 ):
+    pod = {"metadata": {"name": "web", "namespace": "default"}}
     cluster = SimpleNamespace(
         is_lab=False,
         description="the cluster at school",
         refusal=lambda *_: InvalidParameter("another cluster is selected"),
-        client=SimpleNamespace(
-            get=lambda _: {"items": [{"metadata": {"name": "web", "namespace": "default"}}]}
-        ),
+        client=FakeLab({"/api/v1/pods": {"items": [pod]}}).kube_client(),
     )
     monkeypatch.setattr(
         "labkit.lessons.checks.state.selected_api.selected_cluster", lambda: cluster

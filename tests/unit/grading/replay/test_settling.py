@@ -6,7 +6,6 @@ from datetime import UTC, datetime
 
 import pytest
 
-from labkit.base.errors import Unavailable
 from labkit.grading.replay.judge import Judge
 from labkit.grading.replay.observer import LabObserver
 from labkit.grading.replay.settler import Settler
@@ -18,6 +17,7 @@ from labkit.grading.replay.transitions import (
 )
 from labkit.lessons.checks.checks import Check, Verdict
 from labkit.lessons.checks.report import run_all
+from tests.support.fake_lab import FakeLab
 
 
 class VirtualLab:
@@ -169,11 +169,8 @@ def test_an_election_is_awaited_only_if_it_can_succeed():
 
 @pytest.mark.parametrize(("cause", "count"), [(TimeoutError, 1), (ConnectionRefusedError, 0)])
 def test_a_slow_lab_is_awaited_and_a_dead_one_is_not(cause, count):
-    class Api:
-        def get(self, path):
-            raise Unavailable(path) from cause()
-
-    assert len(certain(LabObserver(Api(), Api()).observe())) == count
+    client = FakeLab({"/v1/activity": cause()}).bounded_client()
+    assert len(certain(LabObserver(client, client).observe())) == count
 
 
 def test_a_pod_is_awaited_only_once_its_config_map_exists():

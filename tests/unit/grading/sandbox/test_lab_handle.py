@@ -19,8 +19,8 @@ from labkit.grading.sandbox import lab as lab_module
 from labkit.grading.sandbox.lab import LabFactory, refuse_without_namespaces
 from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.notebook_file import Attachment
+from tests.support.fake_lab import FakeLab, Response
 from tests.system.grading import tiny
-from tests.unit.commands.fake_daemon import Answer, FakeEngine
 
 STARTING = {"ready": False, "daemon": None}
 
@@ -76,7 +76,7 @@ def lab(factory, exercise):
 @pytest.fixture
 def daemon(lab, sandbox, short_tmp):
     """Yield the daemon of a lab that has become ready. It serves both APIs."""
-    engine = FakeEngine()
+    engine = FakeLab()
     with engine.serving(short_tmp / "docker.sock"):
         pinned = os.open(short_tmp / "docker.sock", os.O_PATH)
         sandbox.reply(STARTING)
@@ -179,22 +179,22 @@ def test_checks_read_the_pinned_daemon_and_the_recorded_answers(lab, sandbox, da
 @pytest.mark.parametrize(
     ("response", "error"),
     [
-        (Answer(lines=[{"status": "Pulling"}]), ""),
-        (Answer(lines=[{"status": "Pulling"}, {"error": "no space"}]), "no space"),
-        (Answer(404, {"message": "pull access denied"}), "pull access denied"),
+        (Response(lines=[{"status": "Pulling"}]), ""),
+        (Response(lines=[{"status": "Pulling"}, {"error": "no space"}]), "no space"),
+        (Response(404, {"message": "pull access denied"}), "pull access denied"),
     ],
 )
 def test_a_pull_returns_the_engines_error(lab, daemon, response, error):
     daemon.on("POST", "/images/create", response)
     assert lab.pull("busybox:1", deadline_s=60) == error
-    assert daemon.requests[-1].query == {"fromImage": ["busybox"], "tag": ["1"]}
+    assert daemon.requests[-1].params == {"fromImage": ["busybox"], "tag": ["1"]}
 
 
 def test_an_archive_is_loaded(lab, daemon):
-    daemon.on("POST", "/images/load", Answer(lines=[{"stream": "Loaded image: app:1"}]))
+    daemon.on("POST", "/images/load", Response(lines=[{"stream": "Loaded image: app:1"}]))
     assert lab.load(iter([b"ta", b"r"]))
     assert daemon.requests[-1].body == b"tar"
-    daemon.on("POST", "/images/load", Answer(lines=[{"error": "unexpected EOF"}]))
+    daemon.on("POST", "/images/load", Response(lines=[{"error": "unexpected EOF"}]))
     assert not lab.load(iter([b"ta"]))
 
 

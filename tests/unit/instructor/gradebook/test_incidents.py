@@ -34,7 +34,7 @@ from labkit.records.course.course_directory import builtin_course
 from labkit.records.course.incident_question import ANSWER_ID, incident_cells
 from labkit.records.course.judged_by import JudgedBy
 from labkit.records.labs.incident_records import VariantRecord
-from tests.unit.grading.fake_labs import FakeLab, FakeLabs
+from tests.unit.grading.fake_labs import FakeLabs, InProcessLab
 from tests.unit.instructor.gradebook.pages.pages import parse, text
 from tests.unit.instructor.gradebook.test_grade_sheets import MOODLE
 from tests.unit.instructor.gradebook.test_gradebook import rows
@@ -49,7 +49,7 @@ NEW_GOAL = Goal("<app> reads its orders", "", bool, added_after="0.8.0")
 OWN_WORDS = "A full disk would do that too, but df showed 3 % in use. A smoke test would catch it."
 
 
-class ShopLab(FakeLab):
+class ShopLab(InProcessLab):
     """Only a cell that calls `record` runs. It stands for what the student did to the lab."""
 
     def run(self, source, timeout_s, on_check):

@@ -15,22 +15,12 @@ from labkit.lessons.checks.report import MIME_TYPE, run_all
 from labkit.lessons.checks.state.errors import Missing, NotGradableHere
 from labkit.lessons.checks.state.world import World
 from labkit.records.course.course_location import exercise_files
+from tests.support.fake_lab import FakeLab
 
 
-class FakeApi:
-    """Answers from a table; anything else is not found, as a daemon would say."""
-
-    def __init__(self, table: dict[str, object]) -> None:
-        self.table = table
-
-    def get(self, path: str, query: object = None) -> object:
-        if path not in self.table:
-            raise NotFound(f"no {path}")
-        return self.table[path]
-
-
-def world(table: dict[str, object] | None = None, **answers: object) -> World:
-    return World(FakeApi(table or {}), None, answers=answers)  # type: ignore[arg-type]
+def world(**answers: object) -> World:
+    engine = FakeLab({"/containers/web/json": NotFound("no such container")})
+    return World(engine.bounded_client(), None, answers=answers)
 
 
 def make_check(function: object, points: float = 4) -> Check:

@@ -4,11 +4,11 @@ import json
 
 import pytest
 
+from labkit.base.errors import NotFound
 from labkit.lessons.checks.state.errors import Missing
 from labkit.lessons.checks.state.images import image_ids
 from labkit.lessons.checks.state.world import World
-from tests.unit.commands.fake_daemon import frame
-from tests.unit.lessons.checks.fake_api import FakeApi
+from tests.support.fake_lab import FakeLab, frame
 
 WEB = {
     "Id": "a1",
@@ -39,12 +39,13 @@ HOG = {
 @pytest.fixture
 def docker():
     names = {"web": WEB, "a1": WEB, "hog": HOG, "b2": HOG}
-    return FakeApi({f"/containers/{name}/json": details for name, details in names.items()})
+    routes = {f"/containers/{name}/json": details for name, details in names.items()}
+    return FakeLab({"/(containers|images)/.+": NotFound("no such object"), **routes})
 
 
 @pytest.fixture
 def world(docker):
-    return World(docker)
+    return World(docker.bounded_client())
 
 
 @pytest.mark.parametrize(
@@ -76,16 +77,16 @@ def test_a_container_has_the_values_of_its_inspect_document(world, name, attribu
 def test_a_container_that_is_removed_while_containers_are_listed_is_left_out(docker, world):
     docker.routes["/containers/json"] = [{"Id": "gone"}, {"Id": "a1"}]
     assert [container.name for container in world.containers()] == ["web"]
-    assert docker.last("/containers/json").query == {"all": "1"}
+    assert docker.received("/containers/json")[-1].query == {"all": "1"}
 
 
 def test_filters_are_sent_as_lists_of_values(docker, world):
     docker.routes |= {"/containers/json": [], "/volumes": {"Volumes": [{"Name": "data"}]}}
     world.containers(all=False, name="web", label=["a", "b"])
-    assert docker.last("/containers/json").query["all"] == "0"
-    assert docker.filters("/containers/json") == {"name": ["web"], "label": ["a", "b"]}
+    assert docker.received("/containers/json")[-1].query["all"] == "0"
+    assert docker.received("/containers/json")[-1].filters == {"name": ["web"], "label": ["a", "b"]}
     assert world.volumes(dangling="true") == [{"Name": "data"}]
-    assert docker.filters("/volumes") == {"dangling": ["true"]}
+    assert docker.received("/volumes")[-1].filters == {"dangling": ["true"]}
 
 
 @pytest.mark.parametrize(
@@ -118,7 +119,7 @@ def test_logs_are_multiplexed_unless_the_container_has_a_terminal(docker, world)
     docker.routes["/containers/a1/logs"] = frame(1, b"out\n") + frame(2, b"err\n")
     docker.routes["/containers/b2/logs"] = b"raw output\r\n"
     assert (world.logs("web"), world.logs("hog")) == ("out\nerr\n", "raw output\r\n")
-    assert docker.last("/containers/a1/logs").query == {"stdout": "1", "stderr": "1"}
+    assert docker.received("/containers/a1/logs")[-1].query == {"stdout": "1", "stderr": "1"}
 
 
 def test_a_container_has_processes_and_file_changes(docker, world):
@@ -136,7 +137,7 @@ def test_exec_returns_the_exit_code_and_both_streams(docker, world):
     result = world.exec("web", ["ls", "/"], user="nobody")
     assert (result.exit_code, result.stdout, result.stderr) == (3, "one two ", "denied")
     assert result.output == "one two denied"
-    body = docker.last("POST /containers/a1/exec").body
+    body = docker.received("POST /containers/a1/exec")[-1].json
     assert (body["Cmd"], body["User"]) == (["ls", "/"], "nobody")
 
 
@@ -151,4 +152,4 @@ def test_a_containers_events_exclude_those_of_a_longer_name(docker, world, filte
     ]
     docker.routes["/events"] = "\n".join(json.dumps({"Actor": actor}) for actor in actors).encode()
     assert [event["Actor"]["ID"] for event in world.events(**filters)] == ids
-    assert "until" in docker.last("/events").query  # without it, the stream never ends
+    assert "until" in docker.received("/events")[-1].query  # without it, the stream never ends

@@ -6,14 +6,14 @@ import pytest
 
 from labkit.base.errors import Unavailable
 from labkit.lessons.checks.state.inventory import LAB_HOST, take_inventory
-from tests.unit.lessons.checks.fake_api import FakeApi
+from tests.support.fake_lab import FakeLab, Response
 
 ANONYMOUS = "0" * 64
 RESOURCES = ("pods", "deployments.apps", "statefulsets.apps", "services", "configmaps")
 
 
 def engine(containers=(), volumes=None, networks=(), images=()):
-    return FakeApi(
+    return FakeLab(
         {
             "/containers/json": containers,
             "/volumes": {"Volumes": volumes},
@@ -27,10 +27,10 @@ def engine(containers=(), volumes=None, networks=(), images=()):
 def items(docker, *, north=None, has_swarm=False, objects=None):
     nodes = {"default": "running", "north": "running" if north else "killed"}
     activity = {"nodes": nodes, "has_swarm": has_swarm, "has_kubernetes": bool(objects)}
-    lab = FakeApi({"/v1/activity": activity, "/v1/engines/north": north})
+    lab = FakeLab({"/v1/activity": activity, "POST /v1/engines/north": Response(tunnel=north)})
     for resource in RESOURCES if objects else ():
         lab.routes[f"/v1/kube/objects/{resource}"] = objects.get(resource, [])
-    inventory = take_inventory(docker, lab)
+    inventory = take_inventory(docker.bounded_client(), lab.bounded_client())
     assert inventory.is_complete
     return inventory.items
 
@@ -215,4 +215,5 @@ def test_a_version_changes_only_with_what_a_command_changes(resource, change, is
 
 @pytest.mark.parametrize("activity", [Unavailable("down"), [], {"nodes": 5}])
 def test_a_lab_that_responds_badly_has_an_incomplete_inventory(activity):
-    assert take_inventory(engine(), FakeApi({"/v1/activity": activity})) == ({}, False)
+    lab = FakeLab({"/v1/activity": activity})
+    assert take_inventory(engine().bounded_client(), lab.bounded_client()) == ({}, False)

@@ -2,11 +2,10 @@
 
 import pytest
 
-from labkit.base.errors import Conflict
+from labkit.base.errors import Conflict, NotFound
 from labkit.lessons.checks.state.errors import UNANSWERED, Missing, NotGradableHere
 from labkit.lessons.checks.state.world import World
-from tests.unit.commands.fake_daemon import frame
-from tests.unit.lessons.checks.fake_api import FakeApi
+from tests.support.fake_lab import FakeLab, Response, frame
 
 BOX = {"id": "x1", "name": "cell", "cgroup": {"pids_limit": 5}}
 WEB = {
@@ -28,12 +27,13 @@ def lab():
         {"owner": {"kind": "box", "name": "cell", "id": "x1"}, "namespaces": {"pid": 4}},
     ]
     nodes = [{"name": "north", "status": "running"}, {"name": "east", "status": "killed"}]
-    return FakeApi(
+    return FakeLab(
         {
             "/v1/boxes": [{"id": "x1"}],
             "/v1/boxes/x1": BOX,
             "/v1/nodes": nodes,
-            "/v1/engines/north": FakeApi({"/images/json": ["north's"]}),
+            "POST /v1/engines/north": Response(tunnel=FakeLab({"/images/json": ["north's"]})),
+            "GET /v1/views/layers|POST /v1/netlink": NotFound("no such object"),
             "/v1/raft": Conflict("no swarm"),
             "/v1/views/namespaces": {"host": {"namespaces": {"pid": 1}}, "processes": processes},
         }
@@ -42,14 +42,16 @@ def lab():
 
 @pytest.fixture
 def docker():
-    return FakeApi(
+    return FakeLab(
         {"/containers/web/json": WEB, "/containers/old/json": OLD, "/images/json": ["the host's"]}
     )
 
 
 @pytest.fixture
 def world(docker, lab):
-    return World(docker, lab, answers={"size": 648.0, "ratio": 0.5}, seed=7)
+    return World(
+        docker.bounded_client(), lab.bounded_client(), answers={"size": 648.0, "ratio": 0.5}, seed=7
+    )
 
 
 @pytest.mark.parametrize("name", ["cell", "x1"])
@@ -90,7 +92,7 @@ def test_a_missing_object_fails_the_check(world, method, args, expected):
 
 def test_a_check_that_needs_the_lab_api_is_not_gradable_on_another_engine(docker):
     with pytest.raises(NotGradableHere):
-        World(docker).boxes()
+        World(docker.bounded_client()).boxes()
 
 
 def test_the_layers_of_several_directories_are_merged(world, lab):
@@ -179,7 +181,7 @@ def test_ready_pods_are_ready_owned_labelled_and_not_deleted(world, lab):
 @pytest.mark.parametrize("node", ["north", "the-lab-host"])
 def test_a_command_runs_in_the_pods_first_container_on_its_node(world, docker, lab, node):
     lab.routes["/v1/kube/pods"] = [pod("web", node=node)]
-    engine = lab.behind("/v1/engines/north") if node == "north" else docker
+    engine = lab.routes["POST /v1/engines/north"].tunnel if node == "north" else docker
     engine.routes |= {
         "/containers/json": [{"Id": "a1"}],
         "/containers/a1/json": WEB,
@@ -188,7 +190,7 @@ def test_a_command_runs_in_the_pods_first_container_on_its_node(world, docker, l
         "/exec/e1/json": {"ExitCode": 0},
     }
     assert world.pod_exec("web", ["id", "-u"]).stdout == "0\n"
-    assert engine.filters("/containers/json") == {
+    assert engine.received("/containers/json")[-1].filters == {
         "label": ["io.kubernetes.pod.uid=u1", "io.kubernetes.container.name=app"]
     }
 

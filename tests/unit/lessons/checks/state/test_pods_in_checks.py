@@ -5,17 +5,12 @@ import pytest
 from labkit.base.errors import NotFound
 from labkit.lessons.checks.state.errors import Missing
 from labkit.lessons.checks.state.world import World
+from tests.support.fake_lab import FakeLab
 
 
-class Lab:
-    def __init__(self, pods):
-        self.pods = pods
-
-    def get(self, path):
-        assert path in ("/v1/kube/pods", "/v1/kube/objects/services")
-        if self.pods is None:
-            raise NotFound("no Kubernetes cluster runs in this lab")
-        return self.pods
+def world_with(objects):
+    response = NotFound("no Kubernetes cluster runs in this lab") if objects is None else objects
+    return World(None, FakeLab({"/v1/kube/(pods|objects/services)": response}).bounded_client())
 
 
 def pod(name, namespace="default"):
@@ -23,7 +18,7 @@ def pod(name, namespace="default"):
 
 
 def test_a_pod_is_found_by_name_and_namespace():
-    world = World(None, Lab([pod("web", "other"), pod("web")]))
+    world = world_with([pod("web", "other"), pod("web")])
     assert world.pod("web")["metadata"]["namespace"] == "default"
     assert world.pod("web", "other")["metadata"]["namespace"] == "other"
 
@@ -31,12 +26,12 @@ def test_a_pod_is_found_by_name_and_namespace():
 @pytest.mark.parametrize(("pods", "lacks"), [(None, "a cluster"), ([], "a pod named web")])
 def test_a_missing_object_fails_the_check(pods, lacks):
     with pytest.raises(Missing) as raised:
-        World(None, Lab(pods)).pod("web")
+        world_with(pods).pod("web")
     assert raised.value.expected == lacks
 
 
 def test_any_kind_of_object_is_found_the_same_way():
-    world = World(None, Lab([pod("web"), pod("web", "other"), {"metadata": {"name": "wide"}}]))
+    world = world_with([pod("web"), pod("web", "other"), {"metadata": {"name": "wide"}}])
     assert world.object("services", "web", "other")["metadata"]["namespace"] == "other"
     assert [
         endpoint_slice["metadata"]["name"] for endpoint_slice in world.objects("services", "")
@@ -45,4 +40,4 @@ def test_any_kind_of_object_is_found_the_same_way():
         world.object("services", "db")
     assert raised.value.expected == "db among the services"
     with pytest.raises(Missing):
-        World(None, Lab(None)).objects("services")
+        world_with(None).objects("services")

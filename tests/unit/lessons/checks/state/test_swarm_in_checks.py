@@ -10,6 +10,7 @@ from labkit.base.errors import Unavailable
 from labkit.lessons.checks.checks import Check, evaluate, expect
 from labkit.lessons.checks.state.errors import Missing
 from labkit.lessons.checks.state.world import World
+from tests.support.fake_lab import FakeLab
 
 NODES = [
     {
@@ -55,23 +56,9 @@ TASKS = [
 ]
 
 
-class FakeDocker:
-    """An engine that answers from a table; an exception in it is raised."""
-
-    def __init__(self, **table: Any) -> None:
-        self.table = table
-        self.asked: list[Any] = []
-
-    def get(self, path: str, query: Any = None) -> Any:
-        self.asked.append((path, query))
-        value = self.table[path.strip("/")]
-        if isinstance(value, Exception):
-            raise value
-        return value
-
-
-def world(**table: Any) -> World:
-    return World(FakeDocker(**table), None)  # type: ignore[arg-type]
+def world(**responses: Any) -> World:
+    engine = FakeLab({f"/{name}": response for name, response in responses.items()})
+    return World(engine.bounded_client(), None)
 
 
 def swarm() -> World:
