@@ -14,6 +14,7 @@ from traitlets.config import Config
 
 from labkit.jupyter import magics
 from labkit.jupyter.magics.session import KernelSession
+from tests.support.fake_lab import FakeLab
 
 # Two noisy cores: how long an example takes says nothing.
 settings.register_profile("labkit", deadline=None)
@@ -22,22 +23,12 @@ settings.load_profile("labkit")
 Script = Callable[[Sequence[str], Any, Any], int]
 
 
-class AbsentEngine:
-    """Stands for a client whose engine does not answer, so that the rules have no evidence."""
-
-    lab_node = ""
-
-    def request(self, *_args: Any, **_options: Any) -> Any:
-        raise ConnectionRefusedError
-
-    json = stream = request
-
-
 class FakeDocker:
     """Stands for `commands.docker.main`; `script(words, client, surface)` is up to a test."""
 
     def __init__(self) -> None:
-        self.client = AbsentEngine()
+        # The engine does not respond, so the rules for advice have no evidence.
+        self.client = FakeLab({".*": ConnectionRefusedError()}).client()
         self.calls: list[list[str]] = []
         self.script: Script = lambda args, client, surface: 0
 

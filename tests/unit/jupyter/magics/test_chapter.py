@@ -10,11 +10,11 @@ from unittest.mock import Mock
 import pytest
 from IPython.utils.capture import capture_output
 
-from labkit.base.errors import Unavailable
+from labkit.base.errors import NotFound, Unavailable
 from labkit.jupyter.magics import chapter, course_images
 from labkit.jupyter.magics.session import KernelSession
 from labkit.lessons.cells.execution import extension_of
-from tests.unit.jupyter.magics.magic_fakes import FakeClient
+from tests.support.fake_lab import FakeLab
 
 STATUS = {
     "version": "0.1.0",
@@ -32,26 +32,25 @@ STATUS = {
 
 
 @pytest.fixture
-def lab(
-    shell: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> tuple[FakeClient, FakeClient]:
+def lab(shell: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> tuple[FakeLab, FakeLab]:
     monkeypatch.delenv("LABKIT_CHAPTER", raising=False)
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path))
     labels = {"labkit.chapter": "01"}
     web = {"Id": "9f2c", "Names": ["/web"], "Labels": labels}
-    docker = FakeClient(
+    docker = FakeLab(
         {
-            ("GET", "/containers/json"): [web],
-            ("GET", "/volumes"): {"Volumes": [{"Name": "data", "Labels": labels}]},
+            "/(images/.+|networks|services)": NotFound("page not found"),
+            "/containers/json": [web],
+            "/volumes": {"Volumes": [{"Name": "data", "Labels": labels}]},
         }
     )
     boxes = [
         {"id": "b1", "name": "mine", "labels": {"labkit.chapter": "01"}},
         {"id": "b2", "name": "other", "labels": {"labkit.chapter": "02"}},
     ]
-    lab = FakeClient({("GET", "/v1/status"): STATUS, ("GET", "/v1/boxes"): boxes})
-    monkeypatch.setattr(KernelSession, "docker", lambda self: docker)
-    monkeypatch.setattr(KernelSession, "lab", lambda self: lab)
+    lab = FakeLab({"/v1/status": STATUS, "/v1/boxes": boxes})
+    monkeypatch.setattr(KernelSession, "docker", lambda self: docker.client())
+    monkeypatch.setattr(KernelSession, "lab", lambda self: lab.lab_client())
     yield docker, lab
     os.environ.pop("LABKIT_CHAPTER", None)
 
@@ -85,7 +84,7 @@ def test_leaving_lists_what_only_carries_the_label_and_does_not_remove_it(
     run(shell, "%lab chapter 01")
     captured = run(shell, "%lab leave")
     assert captured.stdout.startswith("chapter 01: nothing to remove\nkept container web; box mine")
-    assert {method for client in lab for method, _, _ in client.asked} == {"GET"}
+    assert {request.method for api in lab for request in api.requests} == {"GET", "HEAD"}
     assert "LABKIT_CHAPTER" not in os.environ
     assert run(shell, "%lab leave").stdout.startswith("chapter 01: ")  # the last cell, run twice
     os.environ.pop("LABKIT_CHAPTER_LEFT")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Any
 
 import pytest
@@ -12,20 +11,18 @@ from labkit.cluster.raft_simulation import election_times
 from labkit.commands.lab.elections import measure_elections
 from labkit.jupyter.magics.elections import election_sliders
 from labkit.jupyter.magics.results import Rows
+from tests.support.fake_lab import FakeLab, Request
 
 pyplot = pytest.importorskip("matplotlib.pyplot")
 pyplot.switch_backend("agg")
 
 
-class Client:
-    """The lab API's route for elections, without the daemon."""
-
-    def json(self, _method: str, _path: str, *, query: Mapping[str, str]) -> Any:
-        settings = {name: int(value) for name, value in query.items()}
-        return [sample._asdict() for sample in election_times.measure_elections(**settings)]
+def elections(request: Request) -> list[dict[str, Any]]:
+    settings = {name: int(value) for name, value in request.query.items()}
+    return [sample._asdict() for sample in election_times.measure_elections(**settings)]
 
 
-CLIENT: Any = Client()
+CLIENT = FakeLab({"/v1/raft/elections": elections}).lab_client()
 
 
 def test_short_timeouts_elect_sooner_but_split_more_votes() -> None:

@@ -18,7 +18,7 @@ from labkit.jupyter.magics.explain import (
 )
 from labkit.jupyter.magics.reasons import REASONS, reason
 from labkit.jupyter.magics.session import KernelSession
-from tests.unit.jupyter.magics.magic_fakes import FakeClient
+from tests.support.fake_lab import FakeLab, Response
 
 ROOT = Path(__file__).parents[4]
 
@@ -55,8 +55,11 @@ def test_requests_are_named_by_what_they_are_for() -> None:
 
 def test_the_kernel_steps_are_asked_for_right_after_the_start() -> None:
     started: list[str] = []
-    inner = FakeClient({("POST", "/containers/9f/start"): None, ("POST", "/images/create"): [1, 2]})
-    client = RecordingClient(inner, started.append)
+    inner = FakeLab(
+        {"POST /containers/9f/start": None, "POST /images/create": Response(lines=[1, 2])}
+    )
+    inner.on("GET", "/containers/9f/json", NotFound("no such container"))
+    client = RecordingClient(inner.client(), started.append)
     assert list(client.stream("POST", "/images/create")) == [1, 2]
     client.request("POST", "/containers/9f/start")
     with pytest.raises(NotFound):
@@ -90,21 +93,19 @@ def test_an_exec_is_not_described_as_creating_namespaces() -> None:
 def test_explain_runs_the_command_and_shows_the_timeline(
     shell: Any, docker: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    engine = FakeClient(
-        {("POST", "/containers/create"): {}, ("POST", "/containers/9f/start"): None}
-    )
-    lab = FakeClient(
+    engine = FakeLab({"POST /containers/create": {}, "POST /containers/9f/start": None})
+    lab = FakeLab(
         {
-            ("GET", "/v1/views/namespaces"): namespaces_example(),
-            ("GET", "/v1/containers/9f/timeline"): {
+            "/v1/views/namespaces": namespaces_example(),
+            "/v1/containers/9f/timeline": {
                 "container": {"id": WEB["id"], "name": "web"},
                 "image": "busybox",
                 "steps": timeline_steps(),
             },
         }
     )
-    monkeypatch.setattr(KernelSession, "docker", lambda self: engine)
-    monkeypatch.setattr(KernelSession, "lab", lambda self: lab)
+    monkeypatch.setattr(KernelSession, "docker", lambda self: engine.client())
+    monkeypatch.setattr(KernelSession, "lab", lambda self: lab.lab_client())
 
     def script(args: Any, client: Any, surface: Any) -> int:
         client.request("POST", "/containers/create", json={})
@@ -136,15 +137,18 @@ def test_explain_runs_the_command_and_shows_the_timeline(
 def test_steps_that_are_known_only_afterwards_are_asked_for_again(
     shell: Any, docker: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    engine = FakeClient({("POST", "/exec/e1/start"): "stream"})
-    lab = FakeClient({("GET", "/v1/views/namespaces"): namespaces_example()})
-    monkeypatch.setattr(KernelSession, "docker", lambda self: engine)
-    monkeypatch.setattr(KernelSession, "lab", lambda self: lab)
+    session = Response(hijack=lambda connection: connection.sendall(b"stream"))
+    engine = FakeLab({"POST /exec/e1/start": session})
+    lab = FakeLab({"/v1/views/namespaces": namespaces_example()})
+    lab.on("GET", "/v1/execs/e1/timeline", unknown := NotFound("no such exec"))
+    monkeypatch.setattr(KernelSession, "docker", lambda self: engine.client())
+    monkeypatch.setattr(KernelSession, "lab", lambda self: lab.lab_client())
 
     def script(args: Any, client: Any, surface: Any) -> int:
-        assert client.hijack("/exec/e1/start") == "stream"
+        with client.hijack("/exec/e1/start") as stream:
+            assert stream.read_raw() == b"stream"
         timeline = {"container": {"id": WEB["id"]}, "steps": timeline_steps()}
-        lab.answers["GET", "/v1/execs/e1/timeline"] = timeline
+        lab.on("GET", "/v1/execs/e1/timeline", timeline)
         return 0
 
     docker.script = script
@@ -153,8 +157,8 @@ def test_steps_that_are_known_only_afterwards_are_asked_for_again(
     text = captured.outputs[0].data["text/plain"]
     assert "execve()" in text
     assert "not known" not in text
-    del lab.answers["GET", "/v1/execs/e1/timeline"]
-    docker.script = lambda args, client, surface: client.hijack("/exec/e1/start") and 0
+    lab.on("GET", "/v1/execs/e1/timeline", unknown)
+    docker.script = lambda args, client, surface: client.hijack("/exec/e1/start").close() or 0
     with capture_output() as captured:
         shell.run_cell("%explain docker exec web true").raise_error()
     assert "The kernel's steps are not known" in captured.outputs[0].data["text/plain"]

@@ -3,48 +3,30 @@
 from __future__ import annotations
 
 import json
-from typing import Any, Self
+from typing import Any
 
 import pytest
 from IPython.utils.capture import capture_output
 
 from labkit.jupyter.magics.session import KernelSession
+from tests.support.fake_lab import FakeLab, Response, frame
 
 
-class Stream:
-    def __init__(self, frames: list[tuple[int, bytes]]) -> None:
-        self._frames = frames
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        return
-
-    def frames(self) -> list[tuple[int, bytes]]:
-        return self._frames
-
-
-class Lab:
-    def __init__(self) -> None:
-        self.argv: list[list[str]] = []
-        self.outcome: dict[str, Any] = {"exit_code": 0}
-
-    def hijack(self, path: str, *, json: dict[str, Any]) -> Stream:
-        assert path == "/v1/host/exec"
-        self.argv.append(json["argv"])
-        return Stream([(1, b"out\n"), (2, b"err\n"), (3, _encode(self.outcome))])
-
-
-def _encode(value: dict[str, Any]) -> bytes:
-    return json.dumps(value).encode()
+def exits_with(code: int) -> Response:
+    outcome = json.dumps({"exit_code": code}).encode()
+    output = frame(1, b"out\n") + frame(2, b"err\n") + frame(3, outcome)
+    return Response(hijack=lambda connection: connection.sendall(output))
 
 
 @pytest.fixture
-def lab(shell: Any, monkeypatch: pytest.MonkeyPatch) -> Lab:
-    lab = Lab()
-    monkeypatch.setattr(KernelSession, "lab", lambda self: lab)
+def lab(shell: Any, monkeypatch: pytest.MonkeyPatch) -> FakeLab:
+    lab = FakeLab({"POST /v1/host/exec": exits_with(0)})
+    monkeypatch.setattr(KernelSession, "lab", lambda self: lab.lab_client())
     return lab
+
+
+def commands(lab: FakeLab) -> list[list[str]]:
+    return [request.json["argv"] for request in lab.requests]
 
 
 def run(shell: Any, cell: str) -> Any:
@@ -53,31 +35,31 @@ def run(shell: Any, cell: str) -> Any:
     return captured
 
 
-def test_a_line_runs_as_a_command_with_separate_streams(shell: Any, lab: Lab) -> None:
+def test_a_line_runs_as_a_command_with_separate_streams(shell: Any, lab: FakeLab) -> None:
     captured = run(shell, "pid = 7\n%host grep Uid /proc/{pid}/status # of the box")
-    assert lab.argv == [["grep", "Uid", "/proc/7/status"]]
+    assert commands(lab) == [["grep", "Uid", "/proc/7/status"]]
     assert (captured.stdout, captured.stderr) == ("out\n", "err\n")
 
 
-def test_a_pipe_runs_in_sh_on_the_host(shell: Any, lab: Lab) -> None:
+def test_a_pipe_runs_in_sh_on_the_host(shell: Any, lab: FakeLab) -> None:
     run(shell, "name = 'a b'\n%host ps -ef | grep \"{name}\" && hostname")
-    assert lab.argv == [["sh", "-c", 'ps -ef | grep "a b" && hostname']]
+    assert commands(lab) == [["sh", "-c", 'ps -ef | grep "a b" && hostname']]
 
 
-def test_a_cell_is_a_script_with_arguments(shell: Any, lab: Lab) -> None:
-    lab.outcome = {"exit_code": 4}
+def test_a_cell_is_a_script_with_arguments(shell: Any, lab: FakeLab) -> None:
+    lab.on("POST", "/v1/host/exec", exits_with(4))
     run(shell, "%%host one 'two three'\necho $1\nexit 4\n")
-    assert lab.argv == [["sh", "-c", "echo $1\nexit 4\n", "sh", "one", "two three"]]
+    assert commands(lab) == [["sh", "-c", "echo $1\nexit 4\n", "sh", "one", "two three"]]
     assert shell.user_ns["_exit_code"] == 4
 
 
-def test_an_assigned_line_gives_its_output(shell: Any, lab: Lab) -> None:
+def test_an_assigned_line_gives_its_output(shell: Any, lab: FakeLab) -> None:
     captured = run(shell, "name = %host hostname")
     assert shell.user_ns["name"] == ["out"]
     assert captured.stdout == ""
 
 
-def test_invalid_usage_is_reported(shell: Any, lab: Lab) -> None:
+def test_invalid_usage_is_reported(shell: Any, lab: FakeLab) -> None:
     assert "needs a command" in run(shell, "%host").stderr
     assert "background" in run(shell, "%host sleep 9 &").stderr
-    assert lab.argv == []
+    assert commands(lab) == []

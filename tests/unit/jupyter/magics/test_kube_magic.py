@@ -4,13 +4,13 @@ import pytest
 from IPython.utils.capture import capture_output
 
 from labkit.jupyter.magics.session import KernelSession
-from tests.unit.jupyter.magics.magic_fakes import FakeClient
+from tests.support.fake_lab import FakeLab
 
 
 @pytest.fixture
 def lab(monkeypatch):
-    fake = FakeClient({("GET", "/v1/kube"): {"state": "absent"}, ("DELETE", "/v1/kube"): {}})
-    monkeypatch.setattr(KernelSession, "lab", lambda self: fake)
+    fake = FakeLab({"/v1/kube": {"state": "absent"}, "DELETE /v1/kube": {}})
+    monkeypatch.setattr(KernelSession, "lab", lambda self: fake.lab_client())
 
 
 def run(shell, cell):

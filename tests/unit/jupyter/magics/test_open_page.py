@@ -10,7 +10,7 @@ import pytest
 from labkit.base.errors import CommandError
 from labkit.jupyter.magics import open_port, terminal
 from labkit.jupyter.magics.terminal import JupyterServer
-from tests.unit.jupyter.magics.magic_fakes import FakeClient
+from tests.support.fake_lab import FakeLab
 
 
 @pytest.fixture
@@ -26,18 +26,12 @@ def opened(monkeypatch):
             "NetworkSettings": {"Ports": {"80/tcp": [{"HostIp": host_ip, "HostPort": "8080"}]}},
         }
 
-        class Notebook:
-            class session:  # noqa: N801
-                @staticmethod
-                def docker():
-                    client = FakeClient({("GET", f"/containers/{name}/json"): record})
-                    client.address = engine
-                    return client
-
+        client = FakeLab({f"/containers/{name}/json": record}).client(engine)
+        notebook = SimpleNamespace(session=SimpleNamespace(docker=lambda: client))
         monkeypatch.setattr(open_port, "_answers", lambda port: True)
         monkeypatch.setattr(open_port, "show", lambda text, html: displayed.append((text, html)))
         monkeypatch.setattr(terminal, "find_server", lambda: server)
-        assert open_port.open_port(Notebook, [name]) == 0
+        assert open_port.open_port(notebook, [name]) == 0
         return displayed[0]
 
     return run
@@ -86,8 +80,8 @@ def test_a_remote_jupyter_serves_the_page_itself(opened, monkeypatch):
 def test_a_service_opens_at_its_node_port_under_a_host_name_of_its_own(monkeypatch):
     entrance = {"service": "default/shop", "protocol": "tcp", "port": 80, "balancer": False}
     entrance |= {"address": "127.0.0.1", "local_port": 31000, "service_port": 80}
-    lab = SimpleNamespace(json=lambda *_: {"state": "running", "entrances": [entrance]})
-    notebook = SimpleNamespace(session=SimpleNamespace(lab=lambda: lab))
+    lab = FakeLab({"/v1/kube": {"state": "running", "entrances": [entrance]}})
+    notebook = SimpleNamespace(session=SimpleNamespace(lab=lab.lab_client))
     shown = []
     monkeypatch.setattr(open_port, "_answers", lambda port: True)
     monkeypatch.setattr(open_port, "show", lambda text, html: shown.append(text))

@@ -11,13 +11,13 @@ from typing import Any
 
 import pytest
 
-from labkit.base.errors import CommandError, InvalidParameter
+from labkit.base.errors import CommandError, InvalidParameter, NotFound
 from labkit.commands.docker.interactive import detach_keys
 from labkit.commands.kubectl import needs_terminal
 from labkit.jupyter.magics.surface import NotebookSurface
 from labkit.jupyter.magics.terminal import find_server, open_terminal, paste_line
 from labkit.jupyter.server.request import read_request
-from tests.unit.jupyter.magics.magic_fakes import FakeClient
+from tests.support.fake_lab import FakeLab
 
 TERMINAL = {"Config": {"Tty": True, "OpenStdin": True}, "State": {"Running": True}}
 PIPE = {"Config": {"Tty": False, "OpenStdin": True}, "State": {"Running": True}}
@@ -25,13 +25,8 @@ STOPPED = {"Config": {"Tty": True, "OpenStdin": True}, "State": {"Running": Fals
 
 
 def _client() -> Any:
-    return FakeClient(
-        {
-            ("GET", "/containers/term/json"): TERMINAL,
-            ("GET", "/containers/pipe/json"): PIPE,
-            ("GET", "/containers/old/json"): STOPPED,
-        }
-    )
+    containers = {"term": TERMINAL, "pipe": PIPE, "old": STOPPED, "nosuch": NotFound("nosuch")}
+    return FakeLab({f"/containers/{name}/json": c for name, c in containers.items()}).client()
 
 
 @pytest.mark.parametrize(
