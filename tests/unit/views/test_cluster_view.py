@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from dataclasses import replace
 from typing import Any
 from xml.etree import ElementTree
@@ -19,6 +18,7 @@ from labkit.views.cluster.picture import ClusterFrames, picture
 from labkit.views.cluster.state import ClusterHistory
 from labkit.views.cluster.view import ClusterView
 from labkit.views.common.page import page_of
+from tests.support.fake_lab import FakeLab, Request
 
 TEMPLATE = {
     "ContainerSpec": {"Image": "docker.io/library/nginx:1.27@sha256:00"},
@@ -26,10 +26,11 @@ TEMPLATE = {
 }
 
 
-class Swarm:
+class Swarm(FakeLab):
     """A store that is written to, and asked as labkitd asks it."""
 
     def __init__(self) -> None:
+        super().__init__({"/v1/views/cluster": self._history})
         self.keyspace = Keyspace()
         self.now = 1_700_000_000.0
         self.leader = "n1"
@@ -46,10 +47,10 @@ class Swarm:
     def remove(self, record: Any) -> None:
         self.keyspace.write(Batch((Op(f"swarm/{key_of(record)}", None),)))
 
-    def json(self, _method: str, _path: str, *, query: dict[str, Any]) -> Any:
-        past = history(self.keyspace, query["after"])
+    def _history(self, request: Request) -> Any:
+        past = history(self.keyspace, int(request.query["after"]))
         facts = {"cluster": "c", "now": self.now, "leader": self.leader, "lost": self.lost}
-        return json.loads(json.dumps({**past, **facts}))
+        return {**past, **facts}
 
 
 def node(number: int, role: str = "worker", **fields: Any) -> Node:
@@ -82,7 +83,8 @@ def swarm() -> Swarm:
 
 def recorded(swarm: Swarm, record: ClusterHistory | None = None) -> ClusterHistory:
     record = record or ClusterHistory()
-    record.apply_response(swarm.json("GET", "", query={"after": record.revision}))
+    query = {"after": record.revision}
+    record.apply_response(swarm.lab_client().json("GET", "/v1/views/cluster", query=query))
     return record
 
 
@@ -116,7 +118,7 @@ def test_another_swarm_begins_a_new_record(swarm: Swarm) -> None:
     record = recorded(swarm)
     fresh = Swarm()
     fresh.write(node(7, "manager"))
-    answer = fresh.json("GET", "", query={"after": record.revision})
+    answer = fresh.lab_client().json("GET", "/v1/views/cluster", query={"after": record.revision})
     assert answer["base"] is not None
     record.apply_response({**answer, "cluster": "other"})
     assert [moment.sentence for moment in record.moments] == ["The managers admitted host-7."]
@@ -134,7 +136,7 @@ def test_tasks_that_do_not_run_say_why(swarm: Swarm) -> None:
     assert "web.3 waits for a node: no suitable node (host-mode port in use on 2)" in text
     assert "rejected: No such image: apline" in text
     assert "reserved 0.5 of 4 CPUs, 1 of 8 GB" in text
-    drawing, description = picture(swarm, [])  # type: ignore[arg-type]
+    drawing, description = picture(swarm.lab_client(), [])
     assert description == text
     ElementTree.fromstring(drawing)
     for texts in ("web.3 waits for a node", "rejected: No such image", "leader", "host-2"):
@@ -145,7 +147,7 @@ def test_tasks_of_a_dead_machine_do_not_count_as_running(swarm: Swarm) -> None:
     lost = replace(task(1, TaskState.RUNNING), desired=TaskState.SHUTDOWN)
     swarm.write(service(1), lost, replace(node(2), state="down"))
     swarm.write(task(1, TaskState.RUNNING, where="n1", made=2.0))
-    view = ClusterView(swarm, [])  # type: ignore[arg-type]
+    view = ClusterView(swarm.lab_client(), [])
     text = view.static()[1]
     assert "web (nginx:1.27): 1 of 1 run" in text
     assert "unknown: no heartbeat from its node" in text
@@ -158,7 +160,7 @@ def test_a_task_that_moves_is_marked_with_who_moved_it_and_why(swarm: Swarm) -> 
     swarm.write(replace(node(2), state="down", message="heartbeat failure"))
     for state, where in (("NEW", ""), ("ASSIGNED", "n1"), ("RUNNING", "n1")):
         swarm.write(task(1, TaskState[state], where, made=2.0), after_s=0.001)
-    state = ClusterFrames(swarm, []).fetch()  # type: ignore[arg-type]
+    state = ClusterFrames(swarm.lab_client(), []).fetch()
     assert [(frame.say, frame.changed) for frame in state["frames"][-4:]] == [
         ("The leader marked host-2 Down, because the heartbeats stopped.", ["nn2"]),
         ("The leader created a new task for web.1, because host-2 is Down.", ["tt1-2"]),
@@ -175,7 +177,7 @@ def test_a_task_that_moves_is_marked_with_who_moved_it_and_why(swarm: Swarm) -> 
 @pytest.mark.parametrize("width", [360, 600, 940])
 def test_the_drawing_fits_its_pane_without_small_text(swarm: Swarm, width: int) -> None:
     swarm.write(node(3), node(4), task(1, TaskState.FAILED), task(2, TaskState.PENDING, where=""))
-    state = ClusterFrames(swarm, []).fetch(width)  # type: ignore[arg-type]
+    state = ClusterFrames(swarm.lab_client(), []).fetch(width)
     assert state["width"] == width
     for _, part, x, _ in state["frames"][-1].things:
         shapes = ElementTree.fromstring(f"<g>{state['parts'][part]}</g>")
@@ -204,7 +206,7 @@ def test_a_running_update_shows_its_progress(swarm: Swarm) -> None:
 def test_a_crowded_node_shows_failed_tasks_first(swarm: Swarm) -> None:
     tasks = [task(slot, TaskState.RUNNING) for slot in range(1, 40)]
     swarm.write(*tasks, task(40, TaskState.FAILED, err="task: non-zero exit (1)"))
-    drawing, _ = picture(swarm, [])  # type: ignore[arg-type]
+    drawing, _ = picture(swarm.lab_client(), [])
     assert "web.40" in drawing
     assert "and 27 of web" in drawing
 
@@ -212,7 +214,7 @@ def test_a_crowded_node_shows_failed_tasks_first(swarm: Swarm) -> None:
 def test_the_browser_is_sent_each_piece_once(swarm: Swarm) -> None:
     for slot in range(1, 6):
         swarm.write(task(slot, TaskState.RUNNING))
-    view = ClusterView(swarm, [])  # type: ignore[arg-type]
+    view = ClusterView(swarm.lab_client(), [])
     state = view.state
     assert len(state["frames"]) == 7
     used = [part for frame in state["frames"] for _, part, _, _ in frame.things]
@@ -225,7 +227,7 @@ def test_the_browser_is_sent_each_piece_once(swarm: Swarm) -> None:
 
 def test_the_exported_page_is_self_contained_and_escapes_text(swarm: Swarm) -> None:
     swarm.write(task(1, TaskState.FAILED, err="</script><script>alert(1)</script>"))
-    page = page_of("cluster", ClusterView(swarm, []))  # type: ignore[arg-type]
+    page = page_of("cluster", ClusterView(swarm.lab_client(), []))
     assert page.count("</script>") == 1
     assert "export default" not in page
     assert "http" not in page.replace("http://www.w3.org/2000/svg", "")
@@ -234,6 +236,6 @@ def test_the_exported_page_is_self_contained_and_escapes_text(swarm: Swarm) -> N
 def test_a_plain_container_on_an_overlay_network_is_no_task(swarm: Swarm) -> None:
     attachment = replace(task(0, TaskState.RUNNING), service_id="", service_name="plain")
     swarm.write(attachment, task(1, TaskState.RUNNING))
-    for output in picture(swarm, []):
+    for output in picture(swarm.lab_client(), []):
         assert "web.1" in output
         assert "plain" not in output

@@ -1,22 +1,21 @@
 """The events view asks again and again, and must neither miss an event nor show one twice."""
 
 import time
-from types import SimpleNamespace
 
 from labkit.views.events.state import EventFeed
+from tests.support.fake_lab import FakeLab, Response
 
 
 def test_a_late_event_is_shown_in_time_order(monkeypatch):
     now, reports = time.time_ns(), []
 
-    def stream(method, path, query):
-        return [
-            event for event in reports if event["timeNano"] >= int(query["since"].replace(".", ""))
-        ]
+    def events(request):
+        since_ns = int(request.query["since"].replace(".", ""))
+        return Response(lines=[event for event in reports if event["timeNano"] >= since_ns])
 
-    engine = SimpleNamespace(stream=stream, close=lambda: None)
-    monkeypatch.setattr("labkit.client.Client", lambda address: engine)
-    feed = EventFeed(SimpleNamespace(json=lambda *_: {"docker_socket": "socket"}))
+    lab = FakeLab({"/v1/status": {"docker_socket": "socket"}, "/events": events})
+    monkeypatch.setattr("labkit.client.Client", lab.client)
+    feed = EventFeed(lab.lab_client())
     reports.append({"Action": "exec_die", "timeNano": now - 1000})
     feed.fetch()
     reports.append({"Action": "destroy", "timeNano": now - 2000})

@@ -19,6 +19,7 @@ from labkit.views.objects.records import kind_of, pod_status_label
 from labkit.views.objects.related import links_of
 from labkit.views.objects.state import moments
 from labkit.views.objects.view import WorkloadHistory
+from tests.support.fake_lab import FakeLab
 
 RECORDED = json.loads(Path(__file__).with_name("kube_recorded.json").read_text(encoding="utf-8"))
 
@@ -200,23 +201,18 @@ def test_links_lead_to_endpoints_and_volumes_and_missing_ones_are_marked():
 
 
 def test_history_is_refetched_when_a_template_references_new_objects():
-    class Client:
-        def json(self, _method, _path, query):
-            queries.append(query)
-            keys = ["configmaps/default/old"] if len(queries) > 1 else []
-            return {
-                **RECORDED,
-                "changes": [],
-                "around": {"keys": keys, "first": keys, "changes": []},
-            }
+    def history(_request):
+        keys = ["configmaps/default/old"] if len(lab.requests) > 1 else []
+        return {**RECORDED, "changes": [], "around": {"keys": keys, "first": keys, "changes": []}}
 
-    queries = []
-    past = WorkloadHistory(Client(), ["one"])
+    lab = FakeLab({"/v1/kube/past": history})
+    past = WorkloadHistory(lab.lab_client(), ["one"])
     assert past()["around"]["first"] == []
     assert past()["around"]["first"] == ["configmaps/default/old"]
-    assert [query.get("after") for query in queries] == [None, RECORDED["revision"], 0]
+    revisions = [request.query.get("after") for request in lab.requests]
+    assert revisions == [None, str(RECORDED["revision"]), "0"]
     past()
-    assert len(queries) == 4
+    assert len(lab.requests) == 4
 
 
 def test_references_of_an_earlier_revision_are_not_shown_as_missing():

@@ -15,6 +15,7 @@ from labkit.base.errors import NotFound
 from labkit.host.network.capture import outcome
 from labkit.views.packets.picture import describe, draw, path_svg, picture
 from labkit.views.packets.state import packets_state
+from tests.support.fake_lab import FakeLab
 
 RECORDED: dict[str, Any] = json.loads(
     Path(__file__).with_name("packets_recorded.json").read_text(encoding="utf-8")
@@ -83,13 +84,8 @@ def test_an_empty_recording_is_no_error() -> None:
 
 
 def test_without_a_recording_the_command_that_makes_one_is_named() -> None:
-    class Lab:
-        def json(self, method: str, path: str) -> Any:
-            assert (method, path) == ("GET", "/v1/captures")
-            return []
-
     with pytest.raises(NotFound) as caught:
-        picture(Lab(), ["web"])  # type: ignore[arg-type]
+        picture(FakeLab({"/v1/captures": []}).lab_client(), ["web"])
     assert "%lab capture web" in str(caught.value.hint)
 
 

@@ -19,6 +19,7 @@ from labkit.views.lifecycle.view import RecentTransitions
 from labkit.views.namespaces import picture as namespaces_picture
 from labkit.views.namespaces.state import namespaces_state
 from labkit.views.timeline.view import TimelineView
+from tests.support.fake_lab import FakeLab, Response
 from tests.unit.views.view_examples import (
     HOST,
     LIFECYCLE,
@@ -219,27 +220,19 @@ def test_the_timeline_drawing_and_text_hold_every_step() -> None:
 
 
 def test_views_are_named_and_unknown_ones_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    class Client:
-        def json(self, method: str, path: str) -> Any:
-            return {
-                "/v1/views/namespaces": namespaces_example(),
-                "/v1/views/lifecycle": LIFECYCLE,
-                "/v1/status": {"docker_socket": "/nowhere/docker.sock"},
-            }[path]
-
     event = {"Type": "container", "Action": "start", "timeNano": 1, "Actor": {"ID": "f" * 64}}
-    monkeypatch.setattr(
-        "labkit.client.Client.stream", lambda *_, **__: iter([{**event, "time": 1}])
-    )
-
+    lab = FakeLab({"/v1/views/namespaces": namespaces_example(), "/v1/views/lifecycle": LIFECYCLE})
+    lab.on("GET", "/v1/status", {"docker_socket": "/nowhere/docker.sock"})
+    lab.on("GET", "/events", Response(lines=[{**event, "time": 1}]))
+    monkeypatch.setattr("labkit.client.Client", lab.client)
     for name in ("namespaces", "lifecycle", "events"):
-        svg, text = widgets.render_static(name, Client())  # type: ignore[arg-type]
+        svg, text = widgets.render_static(name, lab.lab_client())
         text_of(svg)
         assert text
     with pytest.raises(NotFound, match="no view named"):
-        widgets.render_static("nothing", Client())  # type: ignore[arg-type]
+        widgets.render_static("nothing", lab.lab_client())
     with pytest.raises(NotFound, match="no view named"):
-        widgets.make_view("nothing", Client())  # type: ignore[arg-type]
+        widgets.make_view("nothing", lab.lab_client())
 
 
 def test_long_text_is_truncated_and_text_colour_contrasts() -> None:

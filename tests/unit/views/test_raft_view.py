@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
@@ -22,6 +22,7 @@ from labkit.views.raft.messages import FIELDS, message_name
 from labkit.views.raft.picture import describe, draw, parse_raft_args, picture
 from labkit.views.raft.saved import load_piece
 from labkit.views.raft.trace import RaftTrace, in_flight, is_significant
+from tests.support.fake_lab import FakeLab, Request
 
 
 @lru_cache(maxsize=16)
@@ -29,36 +30,27 @@ def story(name: str, servers: int | None = None) -> dict[str, Any]:
     return recorded(play(name, servers))
 
 
-class Client:
-    """The lab's API, as far as the view asks it; `live` is a swarm's trace while one is up."""
+def lab_with(live: RollingTrace | None = None) -> FakeLab:
+    """Return the lab's routes for Raft; `live` is a swarm's trace while one is up."""
 
-    def __init__(self, live: RollingTrace | None = None) -> None:
-        self.live = live
-        self.posted: list[tuple[str, Any]] = []
+    def page(request: Request) -> dict[str, Any]:
+        if live is None:
+            raise Conflict("no swarm is up in this lab", hint="labkit swarm up --managers 3")
+        return live.page(int(request.query["after"]), int(request.query["limit"]))
 
-    def json(
-        self, method: str, path: str, body: Any = None, *, query: Mapping[str, str] | None = None
-    ) -> Any:
-        params = dict(query or {})
-        if method == "POST":
-            self.posted.append((path, body))
-            return {"index": 5, "term": 2, "node": "manager-1"}
-        if path == "/v1/raft/trace":
-            if self.live is None:
-                raise Conflict("no swarm is up in this lab", hint="labkit swarm up --managers 3")
-            return self.live.page(int(params["after"]), int(params["limit"]))
-        if path == "/v1/raft/tour":
-            interventions = [
-                intervention for intervention in params["interventions"].split(",") if intervention
-            ]
-            return recorded(play_tour(interventions, int(params["seed"])))
-        name = path.removeprefix("/v1/raft/scenarios").strip("/")
-        if not name:
-            return [
-                {"name": key, "title": scenario.title, "sizes": [3, 5]}
-                for key, scenario in SCENARIOS.items()
-            ]
-        return story(name, int(params["servers"]) if "servers" in params else None)
+    def tour(request: Request) -> dict[str, Any]:
+        interventions = [name for name in request.query["interventions"].split(",") if name]
+        return recorded(play_tour(interventions, int(request.query["seed"])))
+
+    def scenario(request: Request) -> dict[str, Any]:
+        servers = request.query.get("servers")
+        return story(request.path.rpartition("/")[2], int(servers) if servers else None)
+
+    titles = [{"name": key, "title": s.title, "sizes": [3, 5]} for key, s in SCENARIOS.items()]
+    lab = FakeLab({"/v1/raft/trace": page, "/v1/raft/tour": tour, "/v1/raft/scenarios": titles})
+    lab.on("GET", "/v1/raft/scenarios/.+", scenario)
+    lab.on("POST", "/v1/raft/propose", {"index": 5, "term": 2, "node": "manager-1"})
+    return lab
 
 
 def swarm() -> RollingTrace:
@@ -157,11 +149,11 @@ def test_raft_view_arguments_are_parsed_or_refused() -> None:
 
 
 def test_the_default_view_is_the_live_swarm_or_else_the_tour() -> None:
-    svg, text = picture(Client(), [])  # type: ignore[arg-type]
+    svg, text = picture(lab_with().lab_client(), [])
     assert text.startswith("Raft: a guided tour")
     assert svg.startswith("<svg")
     live = swarm()
-    _, text = picture(Client(live), [])  # type: ignore[arg-type]
+    _, text = picture(lab_with(live).lab_client(), [])
     assert text.startswith(
         f"Raft: the servers of this cluster, live. Step {live.last} of {live.last}"
     )
@@ -169,8 +161,8 @@ def test_the_default_view_is_the_live_swarm_or_else_the_tour() -> None:
 
 
 def test_a_recorded_view_has_a_caption_for_every_event() -> None:
-    client = Client()
-    view = raft_view.make(client, ["split-vote", "at=155"])  # type: ignore[arg-type]
+    lab = lab_with()
+    view = raft_view.make(lab.lab_client(), ["split-vote", "at=155"])
     assert view.state["mode"] == "recorded"
     assert "recorded" in view.state["why"]
     assert all({"say", "stop"} <= event.keys() for event in view.piece["events"])
@@ -179,7 +171,7 @@ def test_a_recorded_view_has_a_caption_for_every_event() -> None:
     view._handle_message(view, {"type": "load", "name": "latency", "servers": 5}, [])
     until(lambda: view.state["name"] == "latency")
     assert view.state["servers"] == 5
-    assert client.posted == []
+    assert lab.received("POST .*") == []
     view.close()
 
 
@@ -187,8 +179,8 @@ def test_a_live_view_sends_new_events_and_forwards_requests_to_the_lab(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     live = swarm()
-    client = Client(live)
-    view = raft_view.make(client, [])  # type: ignore[arg-type]
+    lab = lab_with(live)
+    view = raft_view.make(lab.lab_client(), [])
     sent: list[dict[str, Any]] = []
     monkeypatch.setattr(view, "send", lambda content, buffers=None: sent.append(content))
     assert view.state["mode"] == "live"
@@ -204,8 +196,8 @@ def test_a_live_view_sends_new_events_and_forwards_requests_to_the_lab(
     until(lambda: any(message.get("fresh") for message in sent))
     assert next(message for message in sent if message.get("fresh"))["view"] == "a"
     view._handle_message(view, {"type": "propose", "value": "milk"}, [])
-    until(lambda: client.posted == [("/v1/raft/propose", {"value": "milk"})])
-    client.live = None
+    until(lambda: [post.json for post in lab.received("POST .*")] == [{"value": "milk"}])
+    lab.routes = lab_with(None).routes
     view.refresh()
     assert "no swarm is up" in view.state["error"]
     # A drawing that asks too late, after "Run all", is told what was there at first.
@@ -213,8 +205,9 @@ def test_a_live_view_sends_new_events_and_forwards_requests_to_the_lab(
     until(lambda: any(message.get("view") == "late" for message in sent))
     assert next(message for message in sent if message.get("view") == "late")["events"]
     until(lambda: "no swarm" in str(sent[-1].get("text")))
-    client.live = RollingTrace({"swarm": "x2", "names": {}})
-    client.live.record(1, "note", 0, {"text": "another swarm"})
+    live = RollingTrace({"swarm": "x2", "names": {}})
+    live.record(1, "note", 0, {"text": "another swarm"})
+    lab.routes = lab_with(live).routes
     view.refresh()
     assert sent[-1]["fresh"]
     assert sent[-1]["meta"]["swarm"] == "x2"
@@ -231,7 +224,7 @@ def test_a_live_view_offers_what_applies_and_says_who_reacted_and_why() -> None:
     leader = next(node for node in (1, 2, 3) if states[node]["role"] == "leader")
     first, second = (node for node in (1, 2, 3) if node != leader)
     name = dict(enumerate("abc", 1))
-    view = raft_view.make(Client(live), ["now"])  # type: ignore[arg-type]
+    view = raft_view.make(lab_with(live).lab_client(), ["now"])
 
     def commands(node: int) -> list[str]:
         offered = [entry for entry in view.state["actions"] if entry["on"] == name[node]]
@@ -262,7 +255,7 @@ def test_the_fields_of_a_message_are_those_of_the_implementation() -> None:
 
 
 def test_the_static_tour_names_its_messages_and_shows_the_timers() -> None:
-    svg, text = picture(Client(), ["tour", "at=2"])  # type: ignore[arg-type]
+    svg, text = picture(lab_with().lab_client(), ["tour", "at=2"])
     labels = [
         node.firstChild.data for node in minidom.parseString(svg).getElementsByTagName("text")
     ]
@@ -271,11 +264,11 @@ def test_the_static_tour_names_its_messages_and_shows_the_timers() -> None:
     assert sum(label.startswith("timeout in") for label in labels) == 3
     assert "13. The servers agree" in text
     with pytest.raises(InvalidParameter, match="three servers"):
-        picture(Client(), ["tour", "servers=5"])  # type: ignore[arg-type]
+        picture(lab_with().lab_client(), ["tour", "servers=5"])
 
 
 def test_a_timer_of_the_tour_is_empty_when_its_server_times_out() -> None:
-    view = raft_view.make(Client(), ["tour"])  # type: ignore[arg-type]
+    view = raft_view.make(lab_with().lab_client(), ["tour"])
     tour = view.state["tour"]
     expiry = next(e for e in view.piece["events"] if e["state"].get("role") == "candidate")
     *_, (_, _, placements) = (frame for frame in tour["keyframes"] if frame[0] < expiry["step"])
@@ -285,7 +278,7 @@ def test_a_timer_of_the_tour_is_empty_when_its_server_times_out() -> None:
 
 
 def test_an_intervention_replaces_the_rest_of_the_tour() -> None:
-    view = raft_view.make(Client(), ["tour"])  # type: ignore[arg-type]
+    view = raft_view.make(lab_with().lab_client(), ["tour"])
     before = view.state["tour"]["steps"]
     view._handle_message(view, {"type": "intervene", "interventions": ["4:stop:3"]}, [])
     until(lambda: view.state["tour"]["interventions"] == ["4:stop:3"])
@@ -303,7 +296,9 @@ def test_a_saved_trace_loads_unchanged_and_an_invalid_file_is_refused(tmp_path: 
     piece = load_piece(tmp_path / "run.jsonl")
     assert piece["events"] == story("split-vote")["events"]
     assert piece["meta"]["title"] == "A split vote"
-    assert picture(Client(), [str(tmp_path / "run.jsonl"), "at=155"])[1].startswith("Raft: A split")  # type: ignore[arg-type]
+    assert picture(lab_with().lab_client(), [str(tmp_path / "run.jsonl"), "at=155"])[1].startswith(
+        "Raft: A split"
+    )
     (tmp_path / "no.jsonl").write_text('{"a": 1}\n')
     for name in ("no.jsonl", "none.jsonl"):
         with pytest.raises(InvalidParameter, match="cannot read a trace"):
@@ -311,7 +306,7 @@ def test_a_saved_trace_loads_unchanged_and_an_invalid_file_is_refused(tmp_path: 
 
 
 def test_a_recorded_view_opens_with_all_servers_and_ends_with_no_chapter() -> None:
-    view = raft_view.make(Client(), ["election"])  # type: ignore[arg-type]
+    view = raft_view.make(lab_with().lab_client(), ["election"])
     assert view.state["at"] == 4
     view.end("the chapter was left")
     assert view.state["error"] == ""

@@ -14,6 +14,7 @@ from labkit.base.errors import NotFound
 from labkit.load.record import LoadRecord, Loss
 from labkit.load.wording import explain_losses
 from labkit.views.rollout.picture import describe, draw, picture
+from tests.support.fake_lab import FakeLab
 
 RECORDED: dict[str, Any] = json.loads(
     Path(__file__).with_name("rollout_recorded.json").read_text(encoding="utf-8")
@@ -80,10 +81,7 @@ def test_a_load_that_has_just_begun_can_be_drawn() -> None:
 
 
 def test_without_a_load_it_says_how_to_send_one() -> None:
-    class Client:
-        def json(self, *_: Any) -> Any:
-            return [{"id": "1", "service": "deployment/shop"}]
-
+    lab = FakeLab({"/v1/loads": [{"id": "1", "service": "deployment/shop"}]})
     with pytest.raises(NotFound) as caught:
-        picture(Client(), ["web"])  # type: ignore[arg-type]
+        picture(lab.lab_client(), ["web"])
     assert "%lab load web" in str(caught.value.hint)

@@ -1,13 +1,13 @@
 """What the scheduler thinks of each node, as a picture and in words."""
 
 import re
-from types import SimpleNamespace
 from xml.etree import ElementTree
 
 from labkit.cluster.control import View
 from labkit.cluster.kube.scheduler.controller import Scheduler, explain_scheduling
 from labkit.views.common.frames import describe, still
 from labkit.views.scheduler.picture import picture, scheduler_state
+from tests.support.fake_lab import FakeLab
 
 
 def cluster(*taints):
@@ -57,7 +57,7 @@ def test_a_scheduled_pod_is_explained_as_if_it_were_unscheduled():
 def test_the_drawn_terms_add_up_to_the_total_and_name_their_plugins():
     response = explain_scheduling(cluster(), pod("1Gi"))
     response |= {"name": "web", "namespace": "default", "node": ""}
-    svg, text = picture(SimpleNamespace(json=lambda *_, **__: response), [])
+    svg, text = picture(FakeLab({"/v1/kube/considered": response}).lab_client(), [])
     terms = re.findall(r">([\d.]+) × (\d+)<", svg)[: len(response["weights"])]
     total = sum(float(score) * int(weight) for score, weight in terms)
     assert abs(total - response["nodes"][0]["total"]) < 0.5

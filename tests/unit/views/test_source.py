@@ -7,7 +7,6 @@ import html
 import re
 import time
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
@@ -36,6 +35,7 @@ from labkit.views.source.listing import as_ansi, as_html, read_listing
 from labkit.views.source.panel import panel_listings
 from labkit.views.source.steps import BUILD_STAGES, STEPS
 from labkit.views.timeline.code import REQUESTS, STEP_CODE, step_code
+from tests.support.fake_lab import FakeLab
 from tests.unit.views.test_overlay_view import RECORDED as CAPTURE
 from tests.unit.views.test_rollout_view import RECORDED as LOAD
 
@@ -219,7 +219,7 @@ def test_every_phase_of_a_rollout_has_code():
 @pytest.mark.parametrize(("cluster", "has_code"), [({}, True), ({"upstream": {}}, False)])
 def test_a_rollout_by_the_upstream_controller_shows_none_of_ours(cluster, has_code):
     load = {**LOAD, "service": "deployment/web"}
-    client = SimpleNamespace(json=lambda _, path: cluster if path == "/v1/kube" else load)
+    client = FakeLab({"/v1/kube": cluster, "/v1/loads/1": load}).lab_client()
     view = RolloutView(client, "1")
     assert ("rolling-update" in view.listings) == has_code
     view.close()
