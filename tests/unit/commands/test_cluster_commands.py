@@ -10,6 +10,7 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.lab.node_platform import DEFAULT_PLATFORM
 from labkit.commands.surface import BufferSurface
 from labkit.commands.swarm import run
+from tests.support.fake_lab import FakeLab
 
 STATUS = {
     "id": "abc",
@@ -61,21 +62,11 @@ MANAGER = {
 }
 
 
-class Lab:
-    """Answers from a table, and remembers what was asked."""
-
-    def __init__(self, **answers: Any) -> None:
-        self.answers = answers
-        self.asked: list[tuple[str, str, Any]] = []
-
-    def json(self, method: str, path: str, body: Any = None) -> Any:
-        self.asked.append((method, path, body))
-        return self.answers.get(method, {})
-
-
-def ran(group: str, line: str, **answers: Any) -> tuple[Lab, BufferSurface]:
-    lab, surface = Lab(**answers), BufferSurface()
-    assert run(group, line.split(), lab, surface) == 0  # type: ignore[arg-type]
+def ran(group: str, line: str, **responses: Any) -> tuple[FakeLab, BufferSurface]:
+    """Run a command on a lab that has one response for each method."""
+    lab = FakeLab({f"{method} /v1/.+": response for method, response in responses.items()})
+    surface = BufferSurface()
+    assert run(group, line.split(), lab.lab_client(), surface) == 0
     return lab, surface
 
 
@@ -95,7 +86,7 @@ def ran(group: str, line: str, **answers: Any) -> tuple[Lab, BufferSurface]:
 def test_nodes_are_added_by_name_or_by_number(line: str, body: dict[str, Any]) -> None:
     lab, surface = ran("nodes", line, POST=[NODE])
     full = {"hollow": False, "platform": DEFAULT_PLATFORM, **body}
-    assert lab.asked == [("POST", "/v1/nodes", full)]
+    assert lab.calls == [("POST", "/v1/nodes", full)]
     assert surface.stdout == "node-1\n"
 
 
@@ -110,17 +101,17 @@ def test_nodes_ls_prints_a_table_and_truncates_long_lists() -> None:
 
 
 def test_several_nodes_are_changed_one_after_the_other() -> None:
-    lab, surface = ran("nodes", "stop a b")
-    assert [path for _, path, _ in lab.asked] == ["/v1/nodes/a/stop", "/v1/nodes/b/stop"]
+    lab, surface = ran("nodes", "stop a b", POST={})
+    assert [path for _, path, _ in lab.calls] == ["/v1/nodes/a/stop", "/v1/nodes/b/stop"]
     assert surface.stdout == "a\nb\n"
-    lab, _ = ran("nodes", "rm a b")
-    assert lab.asked == [("DELETE", "/v1/nodes", {"names": ["a", "b"]})]
+    lab, _ = ran("nodes", "rm a b", DELETE={})
+    assert lab.calls == [("DELETE", "/v1/nodes", {"names": ["a", "b"]})]
 
 
 def test_swarm_up_reports_the_clock_speed_and_manager_problems() -> None:
     lab, surface = ran("swarm", "up --managers 3 --workers 2 --clock fast", POST=STATUS)
     body = {"managers": 3, "workers": 2, "clock": "fast", "hollow": False}
-    assert lab.asked == [("POST", "/v1/swarm", body)]
+    assert lab.calls == [("POST", "/v1/swarm", body)]
     text = surface.stdout
     assert "docker: a tick is 1 s" in text
     assert "10 to 20 s" in text
@@ -142,7 +133,7 @@ def test_the_raft_table_shows_what_each_manager_believes() -> None:
 
 def test_the_clock_is_shown_or_changed() -> None:
     lab, surface = ran("clock", "fast", POST={**STATUS, "clock": "fast", "tick_s": 0.05})
-    assert lab.asked == [("POST", "/v1/swarm/clock", {"clock": "fast"})]
+    assert lab.calls == [("POST", "/v1/swarm/clock", {"clock": "fast"})]
     assert surface.stdout.startswith("fast: a tick is 0.05 s")
     with pytest.raises(InvalidParameter):
         ran("clock", "slow")
@@ -167,7 +158,7 @@ def test_chaos_arguments_become_the_request_body(
 ) -> None:
     result = {"action": action, "nodes": nodes, "amount": amount, "notes": ["be told"]}
     lab, surface = ran("chaos", line, POST=result)
-    assert lab.asked == [
+    assert lab.calls == [
         ("POST", "/v1/chaos", {"action": action, "nodes": nodes, "amount": amount})
     ]
     assert surface.stdout == " ".join([action, *nodes, amount]).strip() + "\n"
@@ -198,7 +189,7 @@ def test_the_chaos_record_shows_actors_actions_and_active_faults() -> None:
 @pytest.mark.parametrize("group", ["chaos", "clock", "nodes", "raft", "swarm"])
 def test_help_sends_no_request(group: str) -> None:
     lab, surface = ran(group, "--help")
-    assert not lab.asked
+    assert not lab.calls
     assert surface.stdout.startswith(f"Usage:  labkit {group}")
 
 
@@ -223,30 +214,30 @@ def test_unreadable_input_is_refused_with_a_hint(group: str, line: str) -> None:
     ("group", "line"), [("nodes", "ls now"), ("swarm", "down now"), ("swarm", "up now")]
 )
 def test_an_extra_argument_is_refused_before_any_request(group: str, line: str) -> None:
-    lab = Lab(GET=[NODE], POST=STATUS)
+    lab = FakeLab()
     with pytest.raises(InvalidParameter) as refused:
-        run(group, line.split(), lab, BufferSurface())  # type: ignore[arg-type]
+        run(group, line.split(), lab.lab_client(), BufferSurface())
     assert "'now'" in refused.value.message
-    assert not lab.asked
+    assert not lab.calls
 
 
 def test_a_flag_can_be_abbreviated() -> None:
     lab, _ = ran("swarm", "up --man 1 --w=2 --hol", POST=STATUS)
     body = {"managers": 1, "workers": 2, "clock": "docker", "hollow": True}
-    assert lab.asked == [("POST", "/v1/swarm", body)]
+    assert lab.calls == [("POST", "/v1/swarm", body)]
 
 
 def test_an_argument_after_two_dashes_is_a_name() -> None:
-    lab, _ = ran("nodes", "rm -- --all")
-    assert lab.asked == [("DELETE", "/v1/nodes", {"names": ["--all"]})]
+    lab, _ = ran("nodes", "rm -- --all", DELETE={})
+    assert lab.calls == [("DELETE", "/v1/nodes", {"names": ["--all"]})]
 
 
 @pytest.mark.parametrize("program", ["labkit", "%lab", ""])
 def test_usage_shows_the_program_name_as_typed(program: str) -> None:
     surface = BufferSurface()
-    lab = Lab()
-    assert run("nodes", ["add", "-h"], lab, surface, prog=program) == 0  # type: ignore[arg-type]
+    lab = FakeLab()
+    assert run("nodes", ["add", "-h"], lab.lab_client(), surface, prog=program) == 0
     typed = f"{program} nodes" if program else "%nodes"
     assert surface.stdout.startswith(f"Usage:  {typed} add [OPTIONS]")
     assert f'(default "{DEFAULT_PLATFORM}")' in " ".join(surface.stdout.split())
-    assert not lab.asked
+    assert not lab.calls

@@ -6,7 +6,6 @@ Published checks and students' pipelines read them by name and by position.
 import ast
 import json
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
@@ -16,6 +15,7 @@ from labkit.commands.surface import BufferSurface
 from labkit.commands.swarm import raft
 from labkit.records.course import course_directory
 from labkit.records.course.course_copy import MARK
+from tests.support.fake_lab import FakeLab
 
 PACKAGE = Path(labkit.__file__).parent
 RELEASED = {
@@ -92,8 +92,8 @@ def test_a_tunnelled_packet_is_shown_as_the_courses_release_showed_it(is_early):
 def test_raft_has_the_order_of_the_courses_release(is_early):
     manager = {"id": 1, "name": "m", "role": "leader", "paused": False, "up": True, "term": 2}
     manager |= {"vote": 1, "leader": 1, "first": 1, "last": 9, "commit": 8, "applied": 7}
-    lab, surface = SimpleNamespace(json=lambda *_: [manager | {"last_term": 2}]), BufferSurface()
-    raft.run([], lab, surface, "raft")
+    lab, surface = FakeLab({"/v1/raft": [manager | {"last_term": 2}]}), BufferSurface()
+    raft.run([], lab.lab_client(), surface, "raft")
     lines = [" ".join(line.split()[5:8]) for line in surface.stdout.splitlines()]
     early, current = ["COMMIT APPLIED LOG", "8 7 1..9"], ["LOG COMMIT APPLIED", "1..9 8 7"]
     assert lines == (early if is_early else current)

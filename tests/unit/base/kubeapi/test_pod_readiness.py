@@ -6,6 +6,7 @@ import pytest
 
 from labkit.base.kubeapi.pods import is_ready, is_ready_for_traffic
 from labkit.commands.kubectl.pod_selection import pods_of
+from tests.support.fake_lab import FakeLab
 
 TERMINATING = {"deletionTimestamp": "2027-01-15T08:00:00Z"}
 
@@ -30,6 +31,6 @@ def test_readiness_has_two_meanings(subject, expected):
 
 def test_kubectl_prefers_a_ready_pod_that_is_not_terminating():
     pods = [pod("True", name="old", **TERMINATING), pod("True", name="new")]
-    call = SimpleNamespace(client=SimpleNamespace(get=lambda *_, **__: {"items": pods}))
+    call = SimpleNamespace(client=FakeLab({"/api/.+/pods": {"items": pods}}).kube_client())
     owner = {"metadata": {"namespace": "default"}, "spec": {"selector": {"app": "web"}}}
     assert [item["metadata"]["name"] for item in pods_of(call, owner)] == ["new", "old"]

@@ -18,6 +18,7 @@ from labkit.commands.surface import BufferSurface
 from labkit.jupyter.explain_command import explain, report_text
 from labkit.jupyter.magics import open_port
 from labkit.views.choice import choose_view
+from tests.support.fake_lab import FakeLab
 from tests.unit.commands.kubectl.kubectl_kit import Sandbox, api_server
 
 OBJECTS = """
@@ -162,6 +163,6 @@ def test_a_view_that_looks_into_a_node_says_so(view):
 
 
 def test_the_commands_for_the_labs_cluster_say_that_another_is_selected():
-    lab, surface = SimpleNamespace(json=lambda *_, **__: {"state": "absent"}), BufferSurface()
-    kube.run(["status"], lab, surface)
+    lab, surface = FakeLab({"/v1/kube": {"state": "absent"}}), BufferSurface()
+    kube.run(["status"], lab.lab_client(), surface)
     assert "acts on the lab's cluster, but kubectl uses the cluster at" in surface.stderr

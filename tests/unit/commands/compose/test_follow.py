@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from labkit.commands.compose.output.log_follower import LogFollower
+from tests.support.fake_lab import FakeLab, Response
 
 
 class Flood:
@@ -62,45 +63,29 @@ def test_log_following_applies_backpressure_and_leaves_no_thread() -> None:
             assert not thread.is_alive()
 
 
-class Ended:
-    """An engine whose container has started and ended before anybody asks about it."""
-
-    def __init__(self, started: str, ended: str) -> None:
-        self.state = {"StartedAt": started, "FinishedAt": ended}
-        self.since: list[str | None] = []
-
-    def json(self, *_: Any) -> dict[str, Any]:
-        return {"State": self.state}
-
-    def open(self, *_: Any, query: dict[str, Any]) -> Ended:
-        self.since.append(query["since"])
-        return self
-
-    def frames(self) -> Iterator[tuple[int, bytes]]:
-        return iter(())
-
-    def abort(self) -> None: ...
-
-    close = abort
-
-
 def test_a_container_that_exits_before_its_start_event_is_logged_in_full() -> None:
-    engine = Ended("2026-01-01T00:00:05Z", "2026-01-01T00:00:05.5Z")
-    follower = LogFollower(engine, "shop", Printer(), str)  # type: ignore[arg-type]
+    state = {"StartedAt": "2026-01-01T00:00:05Z", "FinishedAt": "2026-01-01T00:00:05.5Z"}
+    engine = FakeLab(
+        {"/containers/./json": {"State": state}, "/containers/./logs": Response(frames=[])}
+    )
+    follower = LogFollower(engine.client(), "shop", Printer(), str)  # type: ignore[arg-type]
 
     def send_event(action: str, at_ns: int, container: str = "1") -> None:
         follower._handle_event({"Action": action, "Actor": {"ID": container}, "timeNano": at_ns})
         while not follower.is_idle:
             follower._process_next(0.1)
 
+    def since() -> list[str | None]:
+        return [request.query.get("since") for request in engine.received("/containers/./logs")]
+
     send_event("create", 4)
     send_event("start", 5)
     send_event("die", 6_000_000_007)
     send_event("start", 7_000_000_000)
-    assert engine.since == [None, "6.000000007"]
+    assert since() == [None, "6.000000007"]
     # One that was there before anybody listened.
     send_event("start", 5, "2")
-    assert engine.since[2:] == ["1767225605.000000000"]
-    engine.state["StartedAt"] = "2026-01-01T00:00:09Z"
+    assert since()[2:] == ["1767225605.000000000"]
+    state["StartedAt"] = "2026-01-01T00:00:09Z"
     send_event("start", 9, "3")
-    assert engine.since[3:] == ["1767225605.500000000"]
+    assert since()[3:] == ["1767225605.500000000"]

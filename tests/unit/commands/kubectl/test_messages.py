@@ -10,6 +10,7 @@ from labkit.commands.kubectl.discovery import Kind, RestMapper
 from labkit.commands.kubectl.printers.jsonpath import evaluate
 from labkit.commands.kubectl.serialization import as_yaml
 from labkit.commands.kubectl.three_way_merge import three_way_patch
+from tests.support.fake_lab import FakeLab
 
 A, B = {"name": "a", "image": "a"}, {"name": "b", "image": "b"}
 PODS = {"items": [{"n": "x", "ports": [1, 2]}, {"n": "y", "ok": True, "a.b": {"c": 3}}]}
@@ -123,5 +124,5 @@ def test_an_unavailable_aggregated_api_does_not_break_discovery():
     stale = {"version": "v1beta1", "freshness": "Stale"}
     groups = [{"metadata": {"name": "metrics.k8s.io"}, "versions": [stale]}]
     document = {"kind": "APIGroupDiscoveryList", "items": groups}
-    kinds = RestMapper(SimpleNamespace(request=lambda *_, **__: (document,)))
+    kinds = RestMapper(FakeLab({"/apis?": document}).kube_client())
     assert kinds._group_kinds == []

@@ -10,6 +10,7 @@ import pytest
 from labkit.base.errors import InvalidParameter
 from labkit.commands.lab.capture import run, table_of
 from labkit.commands.surface import BufferSurface
+from tests.support.fake_lab import FakeLab, Request
 
 SYN = {
     "n": 0, "at_ns": 1_000, "place": 1, "interface": "eth0", "where": "eth0 of web",
@@ -27,66 +28,49 @@ ELSEWHERE = {
 }  # fmt: skip
 
 
-class Lab:
-    """A recording that has seen one packet at two interfaces and is over."""
-
-    def __init__(self) -> None:
-        self.asked: list[tuple[str, str, Any]] = []
-        self.described = {
-            "id": "c1",
-            "kind": "container",
-            "running": False,
-            "dropped": 0,
-            "packets": 2,
-        }
-
-    def json(self, method: str, path: str, body: Any = None, query: Any = None) -> Any:
-        self.asked.append((method, path, body))
-        if method == "GET":
-            rows = [
-                row
-                for row in (SYN, ELSEWHERE)
-                if row["n"] > query["after"] and (row["own"] or not query["own"])
-            ]
-            return {**self.described, "rows": rows}
-        return self.described
-
-    def request(self, method: str, path: str, query: Any = None) -> Any:
-        self.asked.append((method, path, query))
-
-        class Answer:
-            body = b"pcap"
-
-        return Answer()
+CAPTURE = {"id": "c1", "kind": "container", "running": False, "dropped": 0, "packets": 2}
 
 
-def test_each_packet_is_one_row(tmp_path: Path) -> None:
-    surface, lab = BufferSurface(), Lab()
+def packets(request: Request) -> dict[str, Any]:
+    after, only_own = int(request.query["after"]), request.query["own"] == "1"
+    rows = [row for row in (SYN, ELSEWHERE) if row["n"] > after and (row["own"] or not only_own)]
+    return {**CAPTURE, "rows": rows}
+
+
+@pytest.fixture
+def lab() -> FakeLab:
+    """A lab whose recording has seen one packet at two interfaces and is over."""
+    routes = {"/v1/captures/c1": packets, "/v1/captures/c1/pcap": b"pcap"}
+    return FakeLab({**routes, "POST /v1/captures(/c1/stop)?": CAPTURE})
+
+
+def test_each_packet_is_one_row(lab: FakeLab, tmp_path: Path) -> None:
+    surface = BufferSurface()
     file = tmp_path / "web.pcap"
     args = ["web", "tcp", "port", "80", "--seconds", "5", "-w", str(file)]
-    assert run(args, lab, surface) == 0  # type: ignore[arg-type]
+    assert run(args, lab.lab_client(), surface) == 0
     head, line = surface.stdout.splitlines()
     assert head.split() == ["NO.", "TIME", "SOURCE", "DESTINATION", "PROTOCOL", "LENGTH", "INFO"]
     assert line.split(None, 6) == [
         "1", "0.000000", "172.18.0.3", "172.18.0.2", "TCP", "74", "4000 → 80 [SYN]",
     ]  # fmt: skip
-    assert lab.asked[0][2]["filter"] == "tcp port 80"
-    assert lab.asked[0][2]["seconds"] == 5
+    assert lab.calls[0][2]["filter"] == "tcp port 80"
+    assert lab.calls[0][2]["seconds"] == 5
     assert file.read_bytes() == b"pcap"
 
 
-def test_writing_to_a_dash_reserves_stdout_for_the_pcap() -> None:
+def test_writing_to_a_dash_reserves_stdout_for_the_pcap(lab: FakeLab) -> None:
     surface = BufferSurface()
-    assert run(["web", "-w", "-"], Lab(), surface) == 0  # type: ignore[arg-type]
+    assert run(["web", "-w", "-"], lab.lab_client(), surface) == 0
     assert surface.stdout == "pcap"
     surface = BufferSurface()
-    run(["web", "-w", "-", "--", "echo", "hello"], Lab(), surface)  # type: ignore[arg-type]
+    run(["web", "-w", "-", "--", "echo", "hello"], lab.lab_client(), surface)
     assert (surface.stdout, surface.stderr) == ("pcap", "hello\n")
 
 
-def test_all_hops_prints_a_row_for_each_interface() -> None:
+def test_all_hops_prints_a_row_for_each_interface(lab: FakeLab) -> None:
     surface = BufferSurface()
-    run(["web", "--all-hops"], Lab(), surface)  # type: ignore[arg-type]
+    run(["web", "--all-hops"], lab.lab_client(), surface)
     _, first, second = surface.stdout.splitlines()
     assert "eth0 of web" in first
     assert "veth1 (web)" in second
@@ -107,8 +91,9 @@ def test_rows_carry_every_decoded_field() -> None:
         (["web", "--packets", "many"], 'invalid argument "many" for "-c, --packets"'),
     ],
 )
-def test_invalid_arguments_are_refused_before_capturing(args: list[str], message: str) -> None:
-    lab = Lab()
+def test_invalid_arguments_are_refused_before_capturing(
+    lab: FakeLab, args: list[str], message: str
+) -> None:
     with pytest.raises(InvalidParameter, match=message):
-        run(args, lab, BufferSurface())  # type: ignore[arg-type]
-    assert lab.asked == []
+        run(args, lab.lab_client(), BufferSurface())
+    assert lab.calls == []

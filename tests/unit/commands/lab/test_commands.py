@@ -6,6 +6,7 @@ from labkit.base.errors import InvalidParameter
 from labkit.cli import COMMANDS, main
 from labkit.commands.lab import kube, load
 from labkit.commands.surface import BufferSurface
+from tests.support.fake_lab import FakeLab
 
 LOAD = {
     "id": "l1", "running": False, "service": "web", "answered": 99, "failed": 1, "p50_ms": 2.0,
@@ -24,16 +25,9 @@ CLUSTER = {
 }  # fmt: skip
 
 
-class Lab:
-    """Gives one answer, and remembers what was asked."""
-
-    def __init__(self, answer):
-        self.answer = answer
-        self.asked = []
-
-    def json(self, method, path, body=None, query=None):
-        self.asked.append((method, path, body))
-        return self.answer
+def lab_with(state):
+    """Return a lab that has this load or cluster."""
+    return FakeLab({"(GET|POST) /v1/(loads|kube)(/.+)?": state})
 
 
 @pytest.mark.parametrize(
@@ -53,8 +47,8 @@ class Lab:
 )
 def test_load_arguments_become_the_request_body(line, body):
     progress = {"sending": True, "unsettled": "", "timeout_s": 0, "unchanged_s": 60}
-    lab, surface = Lab(LOAD | progress), BufferSurface()
-    assert load.run(line.split(), lab, surface) == 0
+    lab, surface = lab_with(LOAD | progress), BufferSurface()
+    assert load.run(line.split(), lab.lab_client(), surface) == 0
     usual = {
         "service": "web",
         "node": "default",
@@ -63,16 +57,20 @@ def test_load_arguments_become_the_request_body(line, body):
         "port": 0,
         "path": "/",
     }
-    assert lab.asked[0] == ("POST", "/v1/loads", {**usual, "namespace": "default", **body})
+    assert lab.calls[0] == ("POST", "/v1/loads", {**usual, "namespace": "default", **body})
     assert "1 × refused" in surface.stdout
 
 
 def test_load_reads_data_and_headers_from_files_as_curl_does(tmp_path):
     (tmp_path / "data").write_bytes(b"a=\xff\r\n&b=2\n")
     (tmp_path / "headers").write_text("A: 1\n\nB: 2\n")
-    lab = Lab(LOAD)
-    load.run(["web", "-d", f"@{tmp_path}/data", "-H", f"@{tmp_path}/headers"], lab, BufferSurface())
-    body = lab.asked[0][2]
+    lab = lab_with(LOAD)
+    load.run(
+        ["web", "-d", f"@{tmp_path}/data", "-H", f"@{tmp_path}/headers"],
+        lab.lab_client(),
+        BufferSurface(),
+    )
+    body = lab.calls[0][2]
     assert (body["data"], body["headers"]) == ("a=\udcff&b=2", ["A: 1", "B: 2"])
 
 
@@ -89,13 +87,13 @@ def test_load_finds_its_requests_in_the_project(tmp_path, monkeypatch, line, ser
     keys = 'image = "shop"\nservice = "api"\nentry = "proxy"\nport = 3000\nhealth = "/ready"'
     (tmp_path / "labkit.toml").write_text(keys)
     monkeypatch.chdir(tmp_path)
-    load.run(line.split(), lab := Lab(LOAD), BufferSurface())
-    assert (lab.asked[0][2]["service"], lab.asked[0][2]["path"]) == (service, path)
+    load.run(line.split(), (lab := lab_with(LOAD)).lab_client(), BufferSurface())
+    assert (lab.calls[0][2]["service"], lab.calls[0][2]["path"]) == (service, path)
 
 
 def test_a_lower_rate_than_requested_is_reported():
     surface = BufferSurface()
-    load.run(["web"], Lab({**LOAD, "actual_rate": 5}), surface)
+    load.run(["web"], lab_with({**LOAD, "actual_rate": 5}).lab_client(), surface)
     assert "5 requests per second instead of 50" in surface.stderr
 
 
@@ -117,11 +115,11 @@ def test_a_lower_rate_than_requested_is_reported():
     ],
 )
 def test_invalid_load_arguments_send_no_request(line):
-    lab = Lab(LOAD)
+    lab = lab_with(LOAD)
     with pytest.raises(InvalidParameter) as refused:
-        load.run(line.split(), lab, BufferSurface())
+        load.run(line.split(), lab.lab_client(), BufferSurface())
     assert refused.value.hint
-    assert lab.asked == []
+    assert lab.calls == []
 
 
 @pytest.mark.parametrize(
@@ -140,27 +138,31 @@ def test_invalid_load_arguments_send_no_request(line):
 )
 def test_kube_commands_report_where_the_cluster_is(line, message):
     surface = BufferSurface()
-    assert kube.run(line.split(), Lab(CLUSTER), surface) == 0
+    assert kube.run(line.split(), lab_with(CLUSTER).lab_client(), surface) == 0
     assert surface.stdout.startswith(message)
 
 
 @pytest.mark.parametrize("problem", ["", "it leads to a node of another lab on this machine"])
 def test_kube_ip_warns_on_stderr_unless_the_address_is_routed(problem):
     surface = BufferSurface()
-    kube.run(["ip"], Lab({**CLUSTER, "is_routed": not problem, "problem": problem}), surface)
+    kube.run(
+        ["ip"],
+        lab_with({**CLUSTER, "is_routed": not problem, "problem": problem}).lab_client(),
+        surface,
+    )
     assert surface.stdout == "192.168.99.1\n"
     assert problem in surface.stderr
     assert ("use localhost" in surface.stderr) == bool(problem)
 
 
 def test_kube_start_sends_the_requested_node_counts():
-    lab = Lab(CLUSTER)
-    kube.run(["start", "--nodes", "2", "--hollow=50"], lab, BufferSurface())
-    (request,) = lab.asked
+    lab = lab_with(CLUSTER)
+    kube.run(["start", "--nodes", "2", "--hollow=50"], lab.lab_client(), BufferSurface())
+    (request,) = lab.calls
     assert request[2].items() >= {"nodes": 2, "hollow": 50}.items()
-    lab = Lab(CLUSTER)
-    kube.run(["start"], lab, BufferSurface())
-    assert not any(lab.asked[0][2].values())
+    lab = lab_with(CLUSTER)
+    kube.run(["start"], lab.lab_client(), BufferSurface())
+    assert not any(lab.calls[0][2].values())
 
 
 @pytest.mark.parametrize("program", ["kube", "images"])
@@ -192,5 +194,7 @@ def test_node_ports_have_the_order_and_the_scheme_of_their_service_ports():
         {**entrance, "port": 30001, "local_port": 30001, "service_port": 443},
         {**entrance, "port": 30002, "local_port": 30002, "service_port": 80},
     ]
-    urls = kube.service_urls(Lab({**CLUSTER, "entrances": entrances}), "shop", "web")
+    urls = kube.service_urls(
+        lab_with({**CLUSTER, "entrances": entrances}).lab_client(), "shop", "web"
+    )
     assert urls == ["http://127.0.0.1:30002", "https://127.0.0.1:30001"]

@@ -7,38 +7,36 @@ import pytest
 from labkit.base.errors import CommandError
 from labkit.base.kubeapi.gateway_api import CONTROLLER_NAME
 from labkit.commands.lab import gateway
+from tests.support.fake_lab import FakeLab
+
+ACCEPTED = {
+    "spec": {"controllerName": CONTROLLER_NAME},
+    "status": {"conditions": [{"type": "Accepted", "status": "True"}]},
+}
 
 
-class SlowDiscovery:
+class SlowDiscovery(FakeLab):
     """An API server that accepts the class at once, and lists HTTPRoute only after some reads."""
 
     def __init__(self):
+        super().__init__({"(GET|PATCH) .*/customresourcedefinitions/.+": {}})
+        self.on("GET", ".*/gatewayclasses/.+", ACCEPTED)
+        self.on("GET", "/apis/[^/]+/[^/]+", self._discover)
         self.reads_left = 6
         self.kinds = ["GatewayClass", "Gateway", "ReferenceGrant"]
 
-    def get(self, path):
-        if "/customresourcedefinitions/" in path:
-            return {}
-        if "/gatewayclasses/" in path:
-            status = {"conditions": [{"type": "Accepted", "status": "True"}]}
-            return {"spec": {"controllerName": CONTROLLER_NAME}, "status": status}
+    def _discover(self, _request):
         self.reads_left -= 1
         if self.reads_left == 0:
             self.kinds.append("HTTPRoute")
         return {"resources": [{"kind": kind} for kind in self.kinds]}
-
-    def request(self, *args, **options):
-        pass
-
-    def close(self):
-        pass
 
 
 @pytest.fixture
 def server(monkeypatch):
     server = SlowDiscovery()
     monkeypatch.setattr(gateway, "read_context", lambda paths, config: None)
-    monkeypatch.setattr(gateway, "KubeApi", lambda context: server)
+    monkeypatch.setattr(gateway, "KubeApi", lambda context: server.kube_client())
     return server
 
 

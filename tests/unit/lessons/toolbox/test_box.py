@@ -8,40 +8,37 @@ import pytest
 
 from labkit.base.errors import InvalidParameter, NotFound, SystemFailure
 from labkit.lessons.toolbox.box import Box, BoxError, BoxSetupError, Output
+from tests.support.fake_lab import FakeLab, Request
 
 HOST = {"uts": 1, "pid": 2, "mnt": 3, "net": 4, "ipc": 5, "cgroup": 6, "user": 7}
 
 
-class Lab:
-    """Plays the lab API: keeps boxes, records operations."""
+class Lab(FakeLab):
+    """A lab that keeps boxes and records their operations."""
 
     def __init__(self) -> None:
+        super().__init__()
         self.boxes: dict[str, dict[str, Any]] = {}
         self.ops: list[tuple[str, dict[str, Any]]] = []
         self.replies: dict[str, dict[str, Any]] = {}
-        self.processes: list[dict[str, Any]] = [{"pids": [100]}]
+        gone = NotFound("no such box: b0")
+        details = {"namespaces": {**HOST, "uts": 99}, "host_namespaces": HOST, "cgroup": {}}
+        self.on("GET", "/v1/views/namespaces", {"processes": [{"pids": [100]}]})
+        self.on("GET", "/v1/boxes", lambda _: list(self.boxes.values()))
+        self.on("GET", "/v1/boxes/b0", lambda _: self.boxes["b0"] | details if self.boxes else gone)
+        self.on("DELETE", "/v1/boxes/b0", lambda _: self.boxes.pop("b0", gone))
+        self.on("POST", "/v1/boxes", self._create)
+        self.on("POST", "/v1/boxes/b0/ops", self._operate)
 
-    def json(self, method: str, path: str, *, body: Any = None, query: Any = None) -> Any:
-        parts = path.strip("/").split("/")
-        if path == "/v1/views/namespaces":
-            return {"processes": self.processes}
-        if path == "/v1/boxes" and method == "POST":
-            identifier = f"b{len(self.boxes)}"
-            self.boxes[identifier] = {"id": identifier, "pid": 42, **body}
-            return self.boxes[identifier]
-        if path == "/v1/boxes":
-            return list(self.boxes.values())
-        box = self.boxes.get(parts[2])
-        if box is None:
-            raise NotFound(f"no such box: {parts[2]}")
-        if method == "DELETE":
-            return self.boxes.pop(parts[2])
-        if method == "GET":
-            spaces = {**HOST, "uts": 99}
-            return {**box, "namespaces": spaces, "host_namespaces": HOST, "cgroup": {}}
-        self.ops.append((body["op"], body["args"]))
+    def _create(self, request: Request) -> dict[str, Any]:
+        box = {"id": f"b{len(self.boxes)}", "pid": 42, **request.json}
+        self.boxes[box["id"]] = box
+        return box
+
+    def _operate(self, request: Request) -> dict[str, Any]:
+        self.ops.append((request.json["op"], request.json["args"]))
         default = {"ok": True, "result": {"stdout": "out\n", "stderr": "", "exit_code": 0}}
-        return self.replies.get(body["op"], default)
+        return self.replies.get(request.json["op"], default)
 
 
 @pytest.fixture
@@ -51,19 +48,19 @@ def lab() -> Lab:
 
 @pytest.fixture
 def box(lab: Lab) -> Box:
-    return Box("mine", client=lab)  # type: ignore[arg-type]
+    return Box("mine", client=lab.lab_client())
 
 
 def test_a_cell_can_be_run_again_because_a_box_of_that_name_is_closed_first(
     lab: Lab, box: Box
 ) -> None:
-    Box("mine", client=lab)  # type: ignore[arg-type]
+    Box("mine", client=lab.lab_client())
     assert [box["name"] for box in lab.boxes.values()] == ["mine"]
 
 
 def test_a_box_carries_the_label_of_its_chapter(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LABKIT_CHAPTER", "01")
-    Box("labelled", client=lab)  # type: ignore[arg-type]
+    Box("labelled", client=lab.lab_client())
     assert next(iter(lab.boxes.values()))["labels"] == {"labkit.chapter": "01"}
 
 
@@ -127,7 +124,7 @@ def test_other_peoples_processes_are_only_counted(lab: Lab, box: Box) -> None:
 
 
 def test_ps_with_the_hosts_proc_shows_the_box_under_its_host_pid(lab: Lab, box: Box) -> None:
-    lab.processes = [{"pids": [100]}, {"pids": [200, 1]}]
+    lab.on("GET", "/v1/views/namespaces", {"processes": [{"pids": [100]}, {"pids": [200, 1]}]})
     lab.replies["run"] = {
         "ok": True,
         "result": {
