@@ -16,12 +16,12 @@ from labkit.base.errors import Conflict, NotFound, SystemFailure, Unavailable, U
 from labkit.client import Client, ConnectFailed, LabClient
 from labkit.client.endpoint import resolve
 from labkit.client.streams import HijackedStream
-from tests.unit.commands.fake_daemon import Answer, FakeEngine, frame
+from tests.support.fake_lab import FakeLab, Response, frame
 
 
 @pytest.fixture
-def engine() -> FakeEngine:
-    return FakeEngine()
+def engine() -> FakeLab:
+    return FakeLab()
 
 
 @pytest.mark.parametrize(
@@ -29,9 +29,9 @@ def engine() -> FakeEngine:
     [(404, NotFound), (409, Conflict), (500, SystemFailure), (501, Unsupported)],
 )
 def test_an_error_status_raises_the_matching_exception(
-    engine: FakeEngine, short_tmp: Path, status: int, leaf: type[Exception]
+    engine: FakeLab, short_tmp: Path, status: int, leaf: type[Exception]
 ) -> None:
-    engine.on("GET", "/x", Answer(status, {"message": "so it is", "hint": "try y"}))
+    engine.on("GET", "/x", Response(status, {"message": "so it is", "hint": "try y"}))
     with engine.serving(short_tmp / "s") as address:
         client = Client(address)
         with pytest.raises(leaf, match="so it is") as caught:
@@ -41,13 +41,15 @@ def test_an_error_status_raises_the_matching_exception(
     assert caught.value.sentence == "Error response from daemon: so it is"
 
 
-def test_an_error_that_is_not_json_keeps_its_text(engine: FakeEngine, short_tmp: Path) -> None:
-    engine.on("GET", "/x", Answer(502, raw=b"bad gateway", headers={"Content-Type": "text/plain"}))
+def test_an_error_that_is_not_json_keeps_its_text(engine: FakeLab, short_tmp: Path) -> None:
+    engine.on(
+        "GET", "/x", Response(502, body=b"bad gateway", headers={"Content-Type": "text/plain"})
+    )
     with engine.serving(short_tmp / "s") as address, pytest.raises(SystemFailure, match="bad gate"):
         Client(address).request("GET", "/x")
 
 
-def test_the_lower_api_version_is_negotiated(engine: FakeEngine, short_tmp: Path) -> None:
+def test_the_lower_api_version_is_negotiated(engine: FakeLab, short_tmp: Path) -> None:
     engine.api_version = "1.41"
     with engine.serving(short_tmp / "s") as address:
         assert Client(address).api_version == "1.41"
@@ -56,31 +58,31 @@ def test_the_lower_api_version_is_negotiated(engine: FakeEngine, short_tmp: Path
         assert Client(address).api_version == "1.50"
 
 
-def test_json_values_are_found_wherever_chunks_are_cut(engine: FakeEngine, short_tmp: Path) -> None:
+def test_json_values_are_found_wherever_chunks_are_cut(engine: FakeLab, short_tmp: Path) -> None:
     values = [{"status": "é" * 40}, {"a": [1, {"b": "}{"}]}, {"status": "end"}]
     text = "".join(json.dumps(value, ensure_ascii=False) + "\r\n" for value in values).encode()
 
-    engine.on("GET", "/x", Answer(raw=text))
+    engine.on("GET", "/x", Response(body=text))
     with engine.serving(short_tmp / "s") as address:
         assert list(Client(address).stream("GET", "/x")) == values
 
 
 def test_an_answer_that_ends_inside_a_json_value_is_an_error(
-    engine: FakeEngine, short_tmp: Path
+    engine: FakeLab, short_tmp: Path
 ) -> None:
-    engine.on("GET", "/x", Answer(raw=b'{"a":1}\n{"b":'))
+    engine.on("GET", "/x", Response(body=b'{"a":1}\n{"b":'))
     with engine.serving(short_tmp / "s") as address, pytest.raises(SystemFailure, match="middle"):
         list(Client(address).stream("GET", "/x"))
 
 
-def test_output_goes_on_after_stdin_has_ended(engine: FakeEngine, short_tmp: Path) -> None:
+def test_output_goes_on_after_stdin_has_ended(engine: FakeLab, short_tmp: Path) -> None:
     def talk(connection: socket.socket) -> None:
         data = b""
         while piece := connection.recv(100):
             data += piece
         connection.sendall(frame(1, data[::-1]) + frame(2, b"done"))
 
-    engine.on("POST", "/x", Answer(hijack=talk))
+    engine.on("POST", "/x", Response(hijack=talk))
     with (
         engine.serving(short_tmp / "s") as address,
         Client(address).hijack("/x", query={"stdin": True}) as stream,
@@ -106,7 +108,7 @@ def test_a_frame_split_into_single_bytes_is_reassembled() -> None:
 
 
 def test_a_connection_that_the_engine_closed_is_not_used_again(
-    engine: FakeEngine, short_tmp: Path
+    engine: FakeLab, short_tmp: Path
 ) -> None:
     engine.on("GET", "/x", {"ok": True})
     with engine.serving(short_tmp / "s") as address:
@@ -140,9 +142,9 @@ def test_an_engine_that_hangs_up_early_is_unavailable(short_tmp: Path) -> None:
 
 
 def test_the_lab_may_take_longer_to_start_a_cluster_than_to_answer(
-    engine: FakeEngine, short_tmp: Path, monkeypatch: pytest.MonkeyPatch
+    engine: FakeLab, short_tmp: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    engine.on("POST", "/v1/kube", lambda _: time.sleep(0.1) or Answer(body={"nodes": []}))
+    engine.on("POST", "/v1/kube", lambda _: time.sleep(0.1) or Response(body={"nodes": []}))
     monkeypatch.setattr("labkit.client.engine_api._LAB_TIMEOUT_S", 0.05)
     with engine.serving(short_tmp / "s") as address:
         client = LabClient(address, timeout_s=0.05)
@@ -150,8 +152,8 @@ def test_the_lab_may_take_longer_to_start_a_cluster_than_to_answer(
         client.close()
 
 
-def test_lab_paths_are_not_given_an_engine_version(engine: FakeEngine, short_tmp: Path) -> None:
-    engine.on("POST", "/v1/boxes", lambda request: Answer(body={"got": request.json}))
+def test_lab_paths_are_not_given_an_engine_version(engine: FakeLab, short_tmp: Path) -> None:
+    engine.on("POST", "/v1/boxes", lambda request: Response(body={"got": request.json}))
     with engine.serving(short_tmp / "s") as address:
         client = LabClient(address)
         assert client.json("POST", "/v1/boxes", body={"name": "x"}) == {"got": {"name": "x"}}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 from typing import Any
 
-from tests.unit.commands.fake_daemon import Answer, FakeEngine, Request, frame
+from tests.support.fake_lab import FakeLab, Request, Response, frame
 
 WEB = "1" * 12 + "a" * 52
 DB = "2" * 12 + "b" * 52
@@ -226,9 +226,9 @@ PULL: list[dict[str, Any]] = [
 
 
 def missing(kind: str) -> Any:
-    def answer(request: Request) -> Answer:
+    def answer(request: Request) -> Response:
         name = request.path.split("/")[2]
-        return Answer(404, {"message": f"No such {kind}: {name}"})
+        return Response(404, {"message": f"No such {kind}: {name}"})
 
     return answer
 
@@ -317,7 +317,7 @@ STATS: dict[str, Any] = {
 }
 
 
-def session(*frames: tuple[int, bytes], echo: bool = False) -> Answer:
+def session(*frames: tuple[int, bytes], echo: bool = False) -> Response:
     """An attach that writes frames, after sending stdin back when `echo`."""
 
     def talk(connection: socket.socket) -> None:
@@ -329,13 +329,16 @@ def session(*frames: tuple[int, bytes], echo: bool = False) -> Answer:
         for item in frames:
             connection.sendall(frame(*item))
 
-    return Answer(hijack=talk)
+    return Response(hijack=talk)
 
 
-def world() -> FakeEngine:
+def world() -> FakeLab:
     """A fake engine with all of the above."""
-    engine = FakeEngine()
+    engine = FakeLab()
     on = engine.on
+    # The transcripts of the real client were recorded with this response.
+    unserved = Response(404, {"message": "page not found"})
+    on("GET", "/containers/nope/(changes|top)", unserved)
     on("GET", "/containers/[^/]+/json", missing("container"))
     on("POST", "/containers/[^/]+/.*", missing("container"))
     on("DELETE", "/containers/[^/]+", missing("container"))
@@ -343,27 +346,27 @@ def world() -> FakeEngine:
     on(
         "GET",
         "/networks/[^/]+",
-        lambda r: Answer(404, {"message": f"network {r.path[10:]} not found"}),
+        lambda r: Response(404, {"message": f"network {r.path[10:]} not found"}),
     )
     on(
         "GET",
         "/volumes/[^/]+",
-        lambda r: Answer(404, {"message": f"get {r.path[9:]}: no such volume"}),
+        lambda r: Response(404, {"message": f"get {r.path[9:]}: no such volume"}),
     )
-    on("GET", "/plugins/.*", lambda r: Answer(404, {"message": "plugin not found"}))
+    on("GET", "/plugins/.*", lambda r: Response(404, {"message": "plugin not found"}))
     on("GET", "/info", {"ID": "x", "Swarm": {"LocalNodeState": "inactive"}, "OSType": "linux"})
     on("GET", "/containers/json", LISTING)
     on("GET", f"/containers/(web|{WEB}|1+)/json", DETAILS)
     on(
         "POST",
         f"/containers/(web|{WEB})/(start|stop|restart|kill|pause|unpause|rename|resize)",
-        Answer(204),
+        Response(204),
     )
     on("POST", f"/containers/(web|{WEB})/update", {"Warnings": ["no swap here"]})
-    on("DELETE", "/containers/web", Answer(204))
+    on("DELETE", "/containers/web", Response(204))
     on("POST", f"/containers/(web|{WEB})/wait", {"StatusCode": 3})
     on("POST", f"/containers/(web|{WEB})/attach", attached)
-    on("GET", f"/containers/{WEB}/logs", Answer(frames=[(1, b"one\n"), (2, b"two\n")]))
+    on("GET", f"/containers/{WEB}/logs", Response(frames=[(1, b"one\n"), (2, b"two\n")]))
     on(
         "GET",
         "/containers/web/top",
@@ -381,11 +384,11 @@ def world() -> FakeEngine:
         [{"Path": "/a", "Kind": 0}, {"Path": "/a/b", "Kind": 1}, {"Path": "/c", "Kind": 2}],
     )
     on("POST", "/containers/create", create)
-    on("POST", "/containers/web/exec", Answer(201, {"Id": "e" * 64}))
+    on("POST", "/containers/web/exec", Response(201, {"Id": "e" * 64}))
     talk = session((1, b"hello\n"), (2, b"oops\n"))
-    on("POST", "/exec/e+/start", lambda r: Answer(200) if r.json["Detach"] else talk)
+    on("POST", "/exec/e+/start", lambda r: Response(200) if r.json["Detach"] else talk)
     on("GET", "/exec/e+/json", {"ID": "e" * 64, "Running": False, "ExitCode": 7})
-    on("POST", "/exec/e+/resize", Answer(200))
+    on("POST", "/exec/e+/resize", Response(200))
     on("GET", "/images/json", IMAGES)
     on(
         "GET",
@@ -398,10 +401,10 @@ def world() -> FakeEngine:
         },
     )
     on("GET", "/images/alpine/history", HISTORY)
-    on("POST", "/images/create", Answer(lines=PULL))
-    on("POST", "/images/alpine/tag", Answer(201))
+    on("POST", "/images/create", Response(lines=PULL))
+    on("POST", "/images/alpine/tag", Response(201))
     on("DELETE", "/images/alpine", [{"Untagged": "alpine:latest"}, {"Deleted": ALPINE}])
-    on("DELETE", "/images/nope", Answer(404, {"message": "No such image: nope:latest"}))
+    on("DELETE", "/images/nope", Response(404, {"message": "No such image: nope:latest"}))
     on("GET", "/networks", NETWORKS)
     on("GET", "/networks/bridge", NETWORKS[3])
     on("GET", "/volumes", VOLUMES)
@@ -412,28 +415,28 @@ def world() -> FakeEngine:
     on("POST", "/networks/prune", {"NetworksDeleted": ["n1"]})
     on("POST", "/volumes/prune", pruned("VolumesDeleted", ["v1"]))
     on("POST", "/build/prune", pruned("CachesDeleted", []))
-    on("POST", "/networks/create", Answer(201, {"Id": "9" * 64, "Warning": ""}))
-    on("POST", "/networks/bridge/(dis)?connect", Answer(200))
-    on("DELETE", "/networks/bridge", Answer(204))
-    on("POST", "/volumes/create", lambda r: Answer(201, {"Name": r.json.get("Name") or "anon"}))
-    on("DELETE", "/volumes/data", Answer(204))
-    on("DELETE", "/(networks|volumes)/nope", Answer(404, {"message": "no such thing"}))
-    on("GET", "/events", Answer(lines=EVENTS))
+    on("POST", "/networks/create", Response(201, {"Id": "9" * 64, "Warning": ""}))
+    on("POST", "/networks/bridge/(dis)?connect", Response(200))
+    on("DELETE", "/networks/bridge", Response(204))
+    on("POST", "/volumes/create", lambda r: Response(201, {"Name": r.json.get("Name") or "anon"}))
+    on("DELETE", "/volumes/data", Response(204))
+    on("DELETE", "/(networks|volumes)/nope", Response(404, {"message": "no such thing"}))
+    on("GET", "/events", Response(lines=EVENTS))
     on("GET", "/system/df", USAGE)
     on("GET", "/containers/web/stats", STATS)
-    on("POST", "/commit", Answer(201, {"Id": ALPINE}))
+    on("POST", "/commit", Response(201, {"Id": ALPINE}))
     on("GET", "/images/search", SEARCH)
-    on("POST", "/images/.*/push", Answer(lines=PUSH))
-    on("POST", "/images/load", Answer(lines=[{"stream": "Loaded image: x:t\n"}]))
+    on("POST", "/images/.*/push", Response(lines=PUSH))
+    on("POST", "/images/load", Response(lines=[{"stream": "Loaded image: x:t\n"}]))
     on(
         "GET",
         "/images/get",
-        Answer(raw=b"tar of images", headers={"Content-Type": "application/x-tar"}),
+        Response(body=b"tar of images", headers={"Content-Type": "application/x-tar"}),
     )
     on(
         "GET",
         "/containers/web/export",
-        Answer(raw=b"tar of files", headers={"Content-Type": "application/x-tar"}),
+        Response(body=b"tar of files", headers={"Content-Type": "application/x-tar"}),
     )
     return engine
 
@@ -451,17 +454,17 @@ PUSH: list[dict[str, Any]] = [
 ]
 
 
-def attached(request: Request) -> Answer:
+def attached(request: Request) -> Response:
     """An attach that sends only what was asked for."""
-    frames = [(1, b"out\n")] if "stdout" in request.query else []
-    frames += [(2, b"err\n")] if "stderr" in request.query else []
-    return session(*frames, echo="stdin" in request.query)
+    frames = [(1, b"out\n")] if "stdout" in request.params else []
+    frames += [(2, b"err\n")] if "stderr" in request.params else []
+    return session(*frames, echo="stdin" in request.params)
 
 
-def create(request: Request) -> Answer:
+def create(request: Request) -> Response:
     image = request.json["Image"]
     if image == "missing":
-        return Answer(404, {"message": "No such image: missing:latest"})
+        return Response(404, {"message": "No such image: missing:latest"})
     if image == "conflict":
-        return Answer(409, {"message": 'Conflict. The container name "/x" is already in use.'})
-    return Answer(201, {"Id": WEB, "Warnings": ["Careful."] if image == "warn" else []})
+        return Response(409, {"message": 'Conflict. The container name "/x" is already in use.'})
+    return Response(201, {"Id": WEB, "Warnings": ["Careful."] if image == "warn" else []})

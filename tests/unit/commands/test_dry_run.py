@@ -16,8 +16,8 @@ from labkit.client import Client
 from labkit.commands import compose, kubectl
 from labkit.commands.compose.execution.readonly_client import ReadOnlyClient
 from labkit.commands.surface import BufferSurface
+from tests.support.fake_lab import FakeLab, Response
 from tests.unit.commands.compose.compose_engine import OPERANDS, add_project
-from tests.unit.commands.fake_daemon import FakeEngine
 from tests.unit.commands.kubectl.kubectl_kit import WRITING, Sandbox, api_server
 
 REAL_CLUSTER = os.environ.get("LABKIT_TEST_KUBECONFIG")
@@ -106,26 +106,24 @@ def test_a_client_dry_run_shows_the_patched_object(sandbox, operands):
 def test_compose_changes_nothing(path, short_tmp, tmp_path, monkeypatch):
     monkeypatch.setenv("LABKIT_RUN", str(short_tmp))
     monkeypatch.setenv("DOCKER_CONFIG", str(short_tmp))
-    engine = FakeEngine()
+    engine = FakeLab({"(GET|HEAD) .*": Response(404)})  # only a write is unexpected
     engine.on("GET", "/networks", [])
     engine.on("GET", "/volumes", {"Volumes": []})
     add_project(engine, tmp_path)
     files = sorted(tmp_path.iterdir())
-    with engine.serving(short_tmp / "engine.sock") as address:
-        client = Client(address)
-        for operands in map(shlex.split, OPERANDS.get(path, [""])):
-            for argv in (
-                ["--dry-run", *path.split(), *operands],
-                ["--dry-run=true", *path.split(), *operands],
-                ["--dry-run=server", *path.split(), *operands],
-                [*path.split(), "--dry-run", *operands],
-            ):
-                surface = BufferSurface()
-                compose.main(argv, client=client, surface=surface, cwd=tmp_path)
-                assert "cannot simulate" not in surface.stderr
-                assert "unknown flag" not in surface.stderr
-                assert ("invalid argument" in surface.stderr) == ("--dry-run=server" in argv)
-        client.close()
+    client = engine.client()
+    for operands in map(shlex.split, OPERANDS.get(path, [""])):
+        for argv in (
+            ["--dry-run", *path.split(), *operands],
+            ["--dry-run=true", *path.split(), *operands],
+            ["--dry-run=server", *path.split(), *operands],
+            [*path.split(), "--dry-run", *operands],
+        ):
+            surface = BufferSurface()
+            compose.main(argv, client=client, surface=surface, cwd=tmp_path)
+            assert "cannot simulate" not in surface.stderr
+            assert "unknown flag" not in surface.stderr
+            assert ("invalid argument" in surface.stderr) == ("--dry-run=server" in argv)
     writes = [
         (request.method, request.path)
         for request in engine.requests

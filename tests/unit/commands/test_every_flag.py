@@ -11,12 +11,11 @@ import socket
 
 import pytest
 
-from labkit.client import Client
 from labkit.client.kube import KubeClient
 from labkit.commands import compose, docker, docker_cli, kubectl
 from labkit.commands.surface import BufferSurface
+from tests.support.fake_lab import Response
 from tests.unit.commands.compose.compose_engine import OPERANDS, add_project
-from tests.unit.commands.fake_daemon import Answer
 from tests.unit.commands.fake_engine import ALPINE, attached, world
 from tests.unit.commands.kubectl.kubectl_kit import WRITING, Sandbox, api_server
 
@@ -235,8 +234,11 @@ DOCKER_VALUES = {
 
 
 @pytest.fixture
-def client(short_tmp, tmp_path):
+def client(tmp_path):
     engine = world()
+    # A command must not crash when the engine refuses it, so these need no plausible response.
+    refused = "(GET|HEAD) /containers/.+|GET /(distribution/.+|swarm/unlockkey|version)|POST /auth"
+    engine.routes = {refused: Response(404), "DELETE /images/.+": Response(404), **engine.routes}
     add_project(engine, tmp_path)
     (tmp_path / "variables").write_text("A=b\n")
     (tmp_path / "stack.yaml").write_text("services: {web: {image: alpine}}\n")
@@ -260,30 +262,27 @@ def client(short_tmp, tmp_path):
         engine.on("GET", f"/{plural}", [obj])
         engine.on("GET", f"/{plural}/web", obj)
         engine.on("POST", f"/{plural}/(create|web/update)", {"ID": "web"})
-        engine.on("DELETE", f"/{plural}/web", Answer(204))
+        engine.on("DELETE", f"/{plural}/web", Response(204))
     engine.on("GET", "/tasks", [])
     tokens = {"Worker": "worker", "Manager": "manager"}
     cluster = {**stored, "Spec": {}, "JoinTokens": tokens, "RootRotationInProgress": False}
     engine.on("GET", "/swarm", {**cluster, "TLSInfo": {"TrustRoot": "certificate"}})
-    engine.on("POST", "/swarm/(init|join|leave|update)", Answer(body="web"))
+    engine.on("POST", "/swarm/(init|join|leave|update)", Response(body="web"))
     swarm = {"LocalNodeState": "active", "NodeID": "web", "ControlAvailable": True}
     engine.on("GET", "/info", {"ID": "x", "Swarm": swarm, "OSType": "linux"})
-    engine.on("PUT", "/containers/[^/]+/archive", Answer(200))
-    engine.on("GET", "/services/web/logs", Answer(frames=[]))
+    engine.on("PUT", "/containers/[^/]+/archive", Response(200))
+    engine.on("GET", "/services/web/logs", Response(frames=[]))
     engine.on(
         "GET", f"/images/(shop-web|db|cache|{ALPINE})/json", {"Id": ALPINE, "Config": {}, "Size": 1}
     )
     member = r"/containers/(\d{64}|[\d_]*shop-[^/]*)"
-    engine.on("POST", f"{member}/(start|stop|restart|kill|pause|unpause|rename)", Answer(204))
-    engine.on("POST", f"{member}/exec", Answer(201, {"Id": "e" * 64}))
+    engine.on("POST", f"{member}/(start|stop|restart|kill|pause|unpause|rename)", Response(204))
+    engine.on("POST", f"{member}/exec", Response(201, {"Id": "e" * 64}))
     engine.on("POST", f"{member}/attach", attached)
-    engine.on("GET", f"{member}/logs", Answer(frames=[(1, b"line\n")]))
-    engine.on("DELETE", "/(containers|networks|volumes)/[^/]+", Answer(204))
-    engine.on("POST", "/build", Answer(lines=[{"aux": {"ID": "sha256:" + "c" * 64}}]))
-    with engine.serving(short_tmp / "engine.sock") as address:
-        client = Client(address)
-        yield client
-        client.close()
+    engine.on("GET", f"{member}/logs", Response(frames=[(1, b"line\n")]))
+    engine.on("DELETE", "/(containers|networks|volumes)/[^/]+", Response(204))
+    engine.on("POST", "/build", Response(lines=[{"aux": {"ID": "sha256:" + "c" * 64}}]))
+    return engine.client()
 
 
 def run(program, argv, client, folder, *, is_plausible):

@@ -21,7 +21,7 @@ from labkit.views.apply.picture import apply_state
 from labkit.views.apply.state import steps_of
 from labkit.views.objects.state import moments
 from tests.notebooks.writes import restore_all
-from tests.unit.commands.fake_daemon import Answer, FakeEngine
+from tests.support.fake_lab import FakeLab, Response
 
 OURS = {"labkit.chapter": "07"}
 
@@ -34,7 +34,7 @@ def engine(tmp_path, short_tmp, monkeypatch):
     monkeypatch.delenv("LABKIT_CHAPTER", raising=False)
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
     monkeypatch.setenv("LABKIT_RUN", str(short_tmp / "run"))
-    fake = FakeEngine()
+    fake = FakeLab()
     with fake.serving(short_tmp / "other.sock") as address:
         monkeypatch.setenv("DOCKER_HOST", address)
         yield fake
@@ -80,9 +80,9 @@ def test_the_lifecycle_and_checks_read_the_engines_events(engine):
     ]
     engine.on("GET", "/containers/json", [listed])
     engine.on("GET", "/info", {"SystemTime": "2020-01-01T00:00:00.123456789Z"})
-    engine.on("GET", "/events", Answer(lines=events))
+    engine.on("GET", "/events", Response(lines=events))
     assert "far" in text_of("lifecycle")
-    assert engine.requests[-1].query["until"] == ["1577836800.123456"]  # the engine's clock
+    assert engine.requests[-1].params["until"] == ["1577836800.123456"]  # the engine's clock
     data = view_source("lifecycle", [], no_lab).client.json("GET", "/v1/views/lifecycle")
     states = [change["state"] for change in data["containers"][0]["history"]]
     assert states == ["created", "running", "paused"]
@@ -110,8 +110,9 @@ def test_layers_come_from_the_saved_image(engine):
         "config": json.dumps(config).encode(),
         "manifest.json": json.dumps([{"Config": "config", "Layers": ["one", "two"]}]).encode(),
     }
+    engine.on("GET", "/(containers/film|images/(cut|twin))/json", Response(404))
     engine.on("GET", "/images/film/json", {"Id": "i", "Size": 1, "RepoTags": [], "RepoDigests": []})
-    engine.on("GET", "/images/i/get", Answer(raw=tar_of(saved)))
+    engine.on("GET", "/images/i/get", Response(body=tar_of(saved)))
     query = {"of": "film", "path": ["/data", "/etc"]}
     data = view_source("layers", [], no_lab).client.json("GET", "/v1/views/layers", query=query)
     top = data["layers"][1]
@@ -135,8 +136,10 @@ def test_layers_come_from_the_saved_image(engine):
 def chapter(engine, monkeypatch):
     """Yield a client in chapter 07; the engine has the objects `ours` and `theirs` of each kind."""
     monkeypatch.setenv("LABKIT_CHAPTER", "07")
+    engine.on("GET", "/images/new:latest/json", Response(404))
     for method in ("POST", "PUT", "DELETE"):
         engine.on(method, "/.*", {})
+    engine.on("POST", "/containers/create", {"Id": "ours"})
     engine.on("GET", "/info", {"ID": "far"})
     engine.on("GET", "/(images|containers)/json", [])
     for name in ("ours", "theirs"):  # both have the chapter's label, which decides nothing
@@ -194,7 +197,7 @@ def test_a_chapter_deletes_only_its_own_volume_and_only_after_saving_it(
     archive = tar_of({"order": b"bread"})
     engine.on("GET", "/images/json", [{"Id": "any"}])
     engine.on("POST", "/containers/create", {"Id": "reader"})
-    engine.on("GET", "/containers/reader/archive", Answer(raw=archive))
+    engine.on("GET", "/containers/reader/archive", Response(body=archive))
     with acting_for("chapter:07"):
         chapter.json("DELETE", "/volumes/ours")
     deleted = [request.path for request in engine.requests if request.method == "DELETE"]

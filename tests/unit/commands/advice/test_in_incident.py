@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from labkit.base.errors import NotFound
 from labkit.client import Client
 from labkit.client.diagnosis.practice import set_unsolved_drill
 from labkit.commands.advice.docker import advise_on_docker, remark_on_docker
@@ -18,7 +19,7 @@ from labkit.commands.kubectl.suggestions import advise_on_kubectl, hint_for_erro
 from labkit.commands.surface import BufferSurface
 from labkit.records.labs.drill_records import record_path
 from labkit.records.labs.incident_records import IncidentRecord, save_incident
-from tests.unit.commands.fake_daemon import FakeEngine
+from tests.support.fake_lab import FakeLab
 
 # No name below is the incident's: a fault can show in any object.
 POD = {
@@ -51,7 +52,7 @@ def incident(tmp_path, lab_paths, monkeypatch):
     monkeypatch.setenv("LABKIT_HOME", str(lab_paths.home))
     monkeypatch.setenv("LABKIT_RUN", str(lab_paths.run))
     monkeypatch.chdir(tmp_path)
-    engine = FakeEngine()
+    engine = FakeLab({"/(build/.+|images/.+|info|networks|services)": NotFound("page not found")})
     engine.on("GET", "/containers/till/json", EXITED)
     engine.on("GET", "/containers/json", [])
     with engine.serving(lab_paths.docker_socket):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from labkit.commands.compose import labels
-from tests.unit.commands.fake_daemon import Answer, FakeEngine
+from tests.support.fake_lab import FakeLab, Response
 from tests.unit.commands.fake_engine import DETAILS, LISTING
 
 PROJECT = """
@@ -42,7 +42,7 @@ OPERANDS = {
 }
 
 
-def add_project(engine: FakeEngine, folder: Path) -> None:
+def add_project(engine: FakeLab, folder: Path) -> None:
     """Write the project's files, and give the engine a running, paused and exited container."""
     (folder / "compose.yaml").write_text(PROJECT)
     (folder / "Dockerfile").write_text("FROM scratch\n")
@@ -66,4 +66,4 @@ def add_project(engine: FakeEngine, folder: Path) -> None:
     details = {**DETAILS, "HostConfig": {**DETAILS["HostConfig"], "RestartPolicy": {"Name": "no"}}}
     engine.on("GET", "/containers/json", containers)
     engine.on("GET", r"/containers/(\d{64}|shop-.*)/json", details)
-    engine.on("POST", "/containers/.*/wait", Answer(lines=[{"StatusCode": 0}]))
+    engine.on("POST", "/containers/.*/wait", Response(lines=[{"StatusCode": 0}]))

@@ -18,7 +18,7 @@ from urllib.parse import parse_qsl
 
 from labkit.client import Client, HijackedStream, Response, StreamResponse, api_error
 from labkit.client.encoding import encode_query
-from tests.unit.commands.fake_daemon import frame
+from tests.support.fake_lab import frame
 
 EPOCH_S = 1_767_225_600  # 2026-01-01T00:00:00Z
 NEVER = "0001-01-01T00:00:00Z"

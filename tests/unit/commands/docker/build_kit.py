@@ -11,7 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from tests.unit.commands.fake_daemon import Answer, FakeEngine, Request
+from tests.support.fake_lab import FakeLab, Request, Response
 
 FILES = {
     "Dockerfile": "FROM x\n",
@@ -35,8 +35,8 @@ with tarfile.open(fileobj=TAR, mode="w", format=tarfile.USTAR_FORMAT) as _archiv
     _member = tarfile.TarInfo("Dockerfile")
     _member.size = 7
     _archive.addfile(_member, io.BytesIO(b"FROM x\n"))
-REFUSED = Answer(401, {"message": 'Get "https://r/v2/": unauthorized: incorrect username'})
-TOKEN = Answer(body={"Status": "Login Succeeded", "IdentityToken": "TOK"})
+REFUSED = Response(401, {"message": 'Get "https://r/v2/": unauthorized: incorrect username'})
+TOKEN = Response(body={"Status": "Login Succeeded", "IdentityToken": "TOK"})
 ALL_FLAGS = (
     "build -t x -t y:1 --build-arg A=b --build-arg SET --build-arg NOPE --label l=1 --label m"
     " --add-host h:1.2.3.4 --add-host g=1::2 --ulimit nofile=10:20 -m 64m --memory-swap 128m"
@@ -59,8 +59,8 @@ CASES: list[tuple[str, dict[str, Any]]] = [
         "build . # fails without a code",
         {"lines": [{"error": "bad", "errorDetail": {"message": "bad"}}]},
     ),
-    ("build -q . # refused", {"build": Answer(500, {"message": "no"})}),
-    ("build . # refused", {"build": Answer(500, {"message": "no"})}),
+    ("build -q . # refused", {"build": Response(500, {"message": "no"})}),
+    ("build . # refused", {"build": Response(500, {"message": "no"})}),
     ("build -", {"given": b"FROM x\nRUN y\n"}),
     ("build - # nothing", {"given": b""}),
     ("build - # tar", {"given": TAR.getvalue()}),
@@ -156,11 +156,12 @@ def run_case(case: str, options: dict[str, Any], client: Client) -> dict[str, An
         }
 
 
-def _engine(options: dict[str, Any]) -> FakeEngine:
-    engine = FakeEngine()
-    engine.on("POST", "/build", options.get("build") or Answer(lines=options.get("lines", LINES)))
+def _engine(options: dict[str, Any]) -> FakeLab:
+    engine = FakeLab()
+    engine.on("POST", "/build", options.get("build") or Response(lines=options.get("lines", LINES)))
+    engine.on("POST", "/images/(create|.+/push)", Response(404, {"message": "page not found"}))
     engine.on("POST", "/build/prune", {"CachesDeleted": ["aaa", "bbb"], "SpaceReclaimed": 12345})
-    accepted = Answer(body={"Status": "Login Succeeded", "IdentityToken": ""})
+    accepted = Response(body={"Status": "Login Succeeded", "IdentityToken": ""})
     engine.on("POST", "/auth", options.get("auth") or accepted)
     engine.on("GET", "/info", {"IndexServerAddress": "https://index.docker.io/v1/"})
     return engine
@@ -202,7 +203,7 @@ def _settled(text: str, folder: str) -> str:
 
 
 def _summarize_request(request: Request) -> list[Any]:
-    query = {key: sorted(values) for key, values in request.query.items()}
+    query = {key: sorted(values) for key, values in request.params.items()}
     secret = {key: value for key, value in request.headers.items() if key.startswith("X-Registry")}
     text = json.dumps(
         [

@@ -17,8 +17,8 @@ from typing import Any
 
 HERE = Path(__file__).resolve().parent
 
+from tests.support.fake_lab import Request  # noqa: E402
 from tests.support.help_shape import without_prose  # noqa: E402
-from tests.unit.commands.fake_daemon import Request  # noqa: E402
 from tests.unit.commands.fake_engine import world  # noqa: E402
 
 
@@ -39,7 +39,7 @@ def questions(requests: list[Request]) -> list[list[Any]]:
             continue
         is_json = "json" in request.headers.get("Content-Type", "") and request.body.strip()
         body = request.json if is_json else len(request.body)
-        actual_requests.append([request.method, request.path, request.query, body])
+        actual_requests.append([request.method, request.path, request.params, body])
     return sorted(actual_requests, key=lambda item: json.dumps(item, sort_keys=True))
 
 

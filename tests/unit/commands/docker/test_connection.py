@@ -15,7 +15,7 @@ from labkit.commands.docker_cli import main
 from labkit.commands.surface import BufferSurface
 from labkit.daemon.http.certificates import Authority
 from labkit.daemon.http.tls import Subject
-from tests.unit.commands.fake_daemon import Answer, FakeEngine
+from tests.support.fake_lab import FakeLab, Response
 
 CLIENT_FILES = "--tlscert cert.pem --tlskey key.pem"
 
@@ -27,7 +27,7 @@ def docker(tmp_path, short_tmp, monkeypatch):
         monkeypatch.delenv(name)
     monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path / "default-config"))
     monkeypatch.setenv("LABKIT_RUN", str(short_tmp))
-    engine = FakeEngine()
+    engine = FakeLab()
     engine.on("GET", "/volumes", {"Volumes": [{"Name": "local"}]})
     with engine.serving(short_tmp / "docker.sock") as address:
 
@@ -123,7 +123,7 @@ def test_a_push_by_digest_does_not_push_a_tag_instead(docker, name):
     status, output = docker(f"push {name}@sha256:{'d' * 64}")
     assert status == 1
     assert "cannot push a digest reference" in output
-    assert not any("tag" in request.query for request in docker.engine.requests)
+    assert not any("tag" in request.params for request in docker.engine.requests)
 
 
 @pytest.mark.parametrize(
@@ -131,14 +131,15 @@ def test_a_push_by_digest_does_not_push_a_tag_instead(docker, name):
 )
 def test_platform_is_sent(docker, tmp_path, command):
     (tmp_path / "empty.tar").write_bytes(b"")
+    docker.engine.on(".+", "/images/.+", Response(404))
     docker(f"{command} --platform linux/arm/v7")
-    query = docker.engine.requests[-1].query
+    query = docker.engine.requests[-1].params
     (platform,) = query["platforms" if command.startswith("rmi") else "platform"]
     assert json.loads(platform) == {"os": "linux", "architecture": "arm", "variant": "v7"}
 
 
 def test_cluster_volume_options_are_not_dropped(docker):
-    docker.engine.on("POST", "/volumes/create", Answer(body={"Name": "data"}))
+    docker.engine.on("POST", "/volumes/create", Response(body={"Name": "data"}))
     docker("volume create --type mount --scope multi --topology-required zone=a,rack=1 data")
     spec = docker.engine.requests[-1].json["ClusterVolumeSpec"]
     assert spec["AccessMode"] == {"Scope": "multi", "Sharing": "none", "MountVolume": {}}
@@ -158,10 +159,11 @@ def test_unsupported_options_are_refused(docker, line):
     code, output = docker(line)
     assert code == 1
     assert "this client" in output
-    assert not docker.engine.asked("POST")
+    assert not docker.engine.received("POST .*")
 
 
 def test_swarm_init_sends_the_listen_address_that_dockerd_requires(docker):
+    docker.engine.on("POST", "/swarm/init", Response(503))
     docker("swarm init")
     assert docker.engine.requests[-1].json["ListenAddr"] == "0.0.0.0:2377"
 

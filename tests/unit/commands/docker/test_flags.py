@@ -125,21 +125,19 @@ def test_completion_without_an_engine_offers_commands_and_flags(
     assert {item.text for item in complete(args, current, client=client)} == expected
 
 
-def test_completion_offers_the_engines_containers_images_and_networks(short_tmp: Path) -> None:
+def test_completion_offers_the_engines_containers_images_and_networks() -> None:
     from labkit.commands.docker_cli import complete
     from tests.unit.commands.fake_engine import world
 
-    with world().serving(short_tmp / "s") as address:
-        client = Client(address)
-        assert {c.text for c in complete(["stop"], "", client=client)} == {"web", "db"}
-        images = {c.text for c in complete(["run", "-d"], "al", client=client)}
-        assert images == {"alpine", "alpine:latest", "alpine:3.19"}
-        assert {c.text for c in complete(["network", "connect"], "net", client=client)} == {
-            "net9",
-            "net10",
-        }
-        assert {c.text for c in complete(["run", "--network"], "b", client=client)} == {"bridge"}
-        client.close()
+    client = world().client()
+    assert {c.text for c in complete(["stop"], "", client=client)} == {"web", "db"}
+    images = {c.text for c in complete(["run", "-d"], "al", client=client)}
+    assert images == {"alpine", "alpine:latest", "alpine:3.19"}
+    assert {c.text for c in complete(["network", "connect"], "net", client=client)} == {
+        "net9",
+        "net10",
+    }
+    assert {c.text for c in complete(["run", "--network"], "b", client=client)} == {"bridge"}
 
 
 def test_old_names_of_flags_are_understood() -> None:

@@ -18,7 +18,7 @@ from labkit.client import Client
 from labkit.commands.docker.container.session import _DetachKeyMatcher, parse_detach_keys
 from labkit.commands.docker_cli import main
 from labkit.commands.surface import BufferSurface
-from tests.unit.commands.fake_daemon import Answer, FakeEngine, Request, frame
+from tests.support.fake_lab import FakeLab, Request, Response, frame
 from tests.unit.commands.fake_engine import WEB, world
 
 
@@ -26,7 +26,7 @@ from tests.unit.commands.fake_engine import WEB, world
 def serve(short_tmp: Path) -> Iterator[Callable[..., tuple[int, BufferSurface]]]:
     """Run one command line against an engine; returns its code and what it wrote."""
 
-    def run(engine: FakeEngine, *args: str, given: bytes = b"") -> tuple[int, BufferSurface]:
+    def run(engine: FakeLab, *args: str, given: bytes = b"") -> tuple[int, BufferSurface]:
         surface = BufferSurface(stdin=io.BytesIO(given))
         with engine.serving(short_tmp / "docker.sock") as address:
             client = Client(address)
@@ -46,7 +46,7 @@ def serve(short_tmp: Path) -> Iterator[Callable[..., tuple[int, BufferSurface]]]
     assert [t for t in threading.enumerate() if t.name == "labkit-stdin"] == []
 
 
-def _stubborn(engine: FakeEngine, *, yields: bool) -> tuple[threading.Event, threading.Event]:
+def _stubborn(engine: FakeLab, *, yields: bool) -> tuple[threading.Event, threading.Event]:
     """A container that runs until it is killed (`yields`), or until the client goes."""
     attached, ended = threading.Event(), threading.Event()
 
@@ -59,11 +59,11 @@ def _stubborn(engine: FakeEngine, *, yields: bool) -> tuple[threading.Event, thr
         else:
             connection.recv(1)
 
-    def kill(request: Request) -> Answer:
+    def kill(request: Request) -> Response:
         ended.set()
-        return Answer(204)
+        return Response(204)
 
-    engine.on("POST", f"/containers/{WEB}/attach", Answer(hijack=talk))
+    engine.on("POST", f"/containers/{WEB}/attach", Response(hijack=talk))
     engine.on("POST", f"/containers/{WEB}/kill", kill)
     engine.on("POST", f"/containers/{WEB}/wait", {"StatusCode": 130})
     return attached, ended
@@ -87,7 +87,7 @@ def test_an_interrupt_is_forwarded_and_the_containers_exit_code_returned(
     engine = world()
     _interrupt(_stubborn(engine, yields=True), 1)
     code, surface = serve(engine, "run", "alpine")
-    assert [r.query["signal"] for r in engine.asked("POST", "/kill")] == [["INT"]]
+    assert [r.params["signal"] for r in engine.received("POST .*/kill")] == [["INT"]]
     assert (code, surface.stdout) == (130, "before\nafter\n")
 
 
@@ -98,7 +98,7 @@ def test_a_second_interrupt_leaves_the_container_alone(
     _interrupt(_stubborn(engine, yields=False), 2)
     code, surface = serve(engine, "run", "alpine")
     assert code == 130
-    assert len(engine.asked("POST", "/kill")) == 1
+    assert len(engine.received("POST .*/kill")) == 1
     assert "docker rm -f" in surface.hints[0]
 
 
@@ -109,7 +109,7 @@ def test_interrupting_another_command_ends_it(
     _interrupt(_stubborn(engine, yields=False), 1)
     code, _ = serve(engine, "run", "--sig-proxy=false", "alpine")
     assert code == 130
-    assert engine.asked("POST", "/kill") == []
+    assert engine.received("POST .*/kill") == []
 
 
 @pytest.mark.parametrize(
@@ -125,8 +125,8 @@ def test_the_error_message_of_a_failed_start_decides_the_exit_code(
     serve: Callable[..., tuple[int, BufferSurface]], message: str, code: int
 ) -> None:
     engine = world()
-    engine.on("POST", f"/containers/{WEB}/start", Answer(400, {"message": message}))
-    engine.on("POST", f"/containers/{WEB}/attach", Answer(hijack=lambda c: c.recv(1)))
+    engine.on("POST", f"/containers/{WEB}/start", Response(400, {"message": message}))
+    engine.on("POST", f"/containers/{WEB}/attach", Response(hijack=lambda c: c.recv(1)))
     status, surface = serve(engine, "run", "alpine", "x")
     assert status == code
     assert surface.stderr == (
@@ -148,7 +148,7 @@ def test_a_tty_request_without_a_terminal_is_refused_with_a_hint(
     code, surface = serve(engine, "run", "-it", "alpine")
     assert (code, surface.stderr) == (1, "the input device is not a TTY\n")
     assert "labkit docker" in surface.hints[0]
-    assert engine.asked("POST") == []
+    assert engine.received("POST .*") == []
 
 
 def test_a_cidfile_holds_the_id_and_is_never_overwritten(

@@ -12,7 +12,6 @@ from typing import Any
 
 import pytest
 
-from labkit.client import Client
 from labkit.commands.docker_cli import main
 from labkit.commands.surface import BufferSurface
 from tests.support.help_shape import help_shape
@@ -57,10 +56,7 @@ def test_a_command_gives_the_recorded_output_and_requests_of_the_real_client(
     surface = BufferSurface(
         stdin=io.BytesIO(given.encode()), answers=[given.strip()] if given else None
     )
-    with engine.serving(short_tmp / "docker.sock") as address:
-        client = Client(address)
-        code = main(args, client=client, surface=surface, cwd=short_tmp)
-        client.close()
+    code = main(args, client=engine.client(), surface=surface, cwd=short_tmp)
     output = (surface.stdout, surface.stderr)
     if "VirtualSize" not in expected["out"]:
         # The client 29 has dropped this field from `images`, but released programs may read it.
