@@ -26,6 +26,7 @@ exercises = ["30-first"]
 CHAPTER, EXERCISE = "notebooks/30-first.ipynb", "exercises/30-first/30-first.ipynb"
 SLOW = [pytest.mark.slow, pytest.mark.timeout(1500)]
 EACH = [pytest.param(fault, None, marks=SLOW, id=fault) for fault in FAULTS]
+SOME = [pytest.param(f, 4, marks=[*SLOW, pytest.mark.release], id=f"some-{f}") for f in FAULTS]
 
 
 def course(line):
@@ -113,7 +114,7 @@ def disk(tmp_path, monkeypatch):
     return disk
 
 
-@pytest.mark.parametrize(("fault", "sample"), [*EACH, pytest.param("kill", 2, id="drawn")])
+@pytest.mark.parametrize(("fault", "sample"), [*EACH, *SOME, pytest.param("kill", 2, id="drawn")])
 def test_an_update(disk, faults, capsys, monkeypatch, fault, sample):
     shutil.copytree(disk / "out", "v1")
     for version in (2, 3):
@@ -162,7 +163,7 @@ def test_an_update(disk, faults, capsys, monkeypatch, fault, sample):
     check_each(chosen_writes(count, sample, f"update {fault}"), check, faults)
 
 
-@pytest.mark.parametrize(("fault", "sample"), EACH)
+@pytest.mark.parametrize(("fault", "sample"), [*EACH, *SOME])
 def test_a_first_copy(disk, faults, capsys, fault, sample):
     copy, take = disk / "copy", f"copy {disk}/copy --from {disk}/out --trust"
 
@@ -182,7 +183,7 @@ def test_a_first_copy(disk, faults, capsys, fault, sample):
     check_each(chosen_writes(count, sample, f"copy {fault}"), check, faults)
 
 
-@pytest.mark.parametrize(("fault", "sample"), EACH)
+@pytest.mark.parametrize(("fault", "sample"), [*EACH, *SOME])
 def test_publishing(disk, faults, capsys, monkeypatch, fault, sample):
     before, disturbed, publish = disk.parent / "before", disk.parent / "disturbed", "publish ../out"
     shutil.copytree(disk, before)

@@ -8,7 +8,7 @@ import pytest
 from labkit.client.shutdown import take_down
 from tests.wire.conftest import private_lab
 
-pytestmark = [pytest.mark.namespaces, pytest.mark.slow]
+pytestmark = [pytest.mark.namespaces, pytest.mark.slow, pytest.mark.release]
 
 
 def test_a_pod_runs_after_the_daemon_was_killed():

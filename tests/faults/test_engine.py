@@ -379,6 +379,14 @@ def test_a_few_faults_that_the_seed_draws(engine, faults):
 
 
 @pytest.mark.slow
+@pytest.mark.release
+@pytest.mark.parametrize("name", OPERATIONS)
+def test_a_few_faults_in_each_operation(engine, faults, name):
+    for fault in FAULTS:
+        check_operation(engine, faults, name, fault, sample=2)
+
+
+@pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("fault", FAULTS)
 @pytest.mark.parametrize("name", OPERATIONS)

@@ -10,7 +10,7 @@ import pytest
 
 from tests.wire.conftest import private_lab
 
-pytestmark = [pytest.mark.namespaces, pytest.mark.root]
+pytestmark = [pytest.mark.namespaces, pytest.mark.root, pytest.mark.release]
 
 MEMORY_CAP, CPU_CAP_S = 768 << 20, 20
 DEEP = "/".join("d" * 1500)

@@ -4,13 +4,13 @@ import contextlib
 import ctypes
 import mmap
 import os
-import random
 import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
 
+from tests.support.release_sample import drawn
 from tests.support.seed import SEED
 
 FAULTS = ("full-disk", "kill")
@@ -68,7 +68,7 @@ def chosen_writes(count, sample, subject):
     numbers = range(1, count + 1)
     if sample is None:
         return list(numbers)
-    return sorted(random.Random(f"{SEED} {subject}").sample(numbers, min(sample, count)))
+    return sorted(drawn(numbers, sample, subject))
 
 
 def check_each(numbers, check, faults):
