@@ -96,6 +96,18 @@ def concrete_solution(folder, seed, *, answers_of=None):
     return {**document, "cells": cells}
 
 
+def without_levels(document):
+    """Return a solution with only its opening cells, and everything from its first incident on."""
+    cells = document["cells"]
+    marks = [cell["metadata"].get("nbgrader", {}) for cell in cells]
+    first_answer = next(n for n, mark in enumerate(marks) if mark.get("solution"))
+    first_incident = next(n for n, cell in enumerate(cells) if LINE.search(source(cell)))
+    return {
+        **document,
+        "cells": cells[: min(first_answer, first_incident)] + cells[first_incident:],
+    }
+
+
 def with_worked_variants(folder):
     return new_edition.with_worked_variants(Exercise.load(folder))
 

@@ -1,6 +1,7 @@
 """Each exercise ends with an incident, for which a classmate's commands earn little."""
 
 import json
+from dataclasses import replace
 from statistics import mean
 
 import pytest
@@ -10,6 +11,8 @@ from labkit.grading.self_check import prepare_images, unmet_needs
 from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.records.course.notebook_file import read_notebook
+from tests.support.release_sample import drawn, release_if
+from tests.support.seed import COPY_SEED
 
 from . import incidents
 from .test_chapters_and_exercises import factory  # noqa: F401  # a fixture
@@ -17,6 +20,7 @@ from .test_chapters_and_exercises import factory  # noqa: F401  # a fixture
 each_exercise = pytest.mark.parametrize(
     "folder", incidents.EXERCISES, ids=lambda folder: folder.name
 )
+COPIED = drawn(incidents.EXERCISES, 2, "classmates")
 
 
 @each_exercise
@@ -43,16 +47,46 @@ def share_of(folder, factory, tmp_path):  # noqa: F811
     if unmet := unmet_needs(exercise, factory) or prepare_images(exercise, factory, print):
         pytest.skip(", ".join(unmet))
 
-    def grade(seed, answers_of=None):
+    def grade(seed, answers_of=None, *, with_levels=True):
+        graded = exercise
+        document = incidents.concrete_solution(folder, seed, answers_of=answers_of)
+        if not with_levels:
+            graded = replace(exercise, checks=tuple(c for c in exercise.checks if c.hints_for))
+            document = incidents.without_levels(document)
         path = tmp_path / f"{folder.name}.ipynb"
-        path.write_text(
-            json.dumps(incidents.concrete_solution(folder, seed, answers_of=answers_of))
-        )
-        result = Grader(exercise, factory, exercise.limits).run_notebook(read_notebook(path))
+        path.write_text(json.dumps(document))
+        result = Grader(graded, factory, graded.limits).run_notebook(read_notebook(path))
         losses = [loss for check in result.report["checks"] for loss in check["losses"]]
-        return result.score / exercise.max_score, (seed, losses, result.troubles, result.reason)
+        return result.score / graded.max_score, (seed, losses, result.troubles, result.reason)
 
     return grade
+
+
+def variants_outside_the_lessons():
+    """Yield each exercise with the number of each variant that no test of its lesson grades.
+
+    Those tests replay the whole solution, with the seed 0 and with COPY_SEED.
+    """
+    for folder in incidents.EXERCISES:
+        numbers = set()
+        for name in incidents.incidents_of(folder):
+            graded = {incidents.drill_of(name, seed).names[0] for seed in (0, COPY_SEED)}
+            variants = incidents.offer_of(name).names
+            numbers |= {n for n, variant in enumerate(variants) if variant not in graded}
+        for number in sorted(numbers):
+            yield pytest.param(folder, number, id=f"{folder.name}-{number}")
+
+
+@pytest.mark.slow
+@pytest.mark.release
+@pytest.mark.namespaces
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize(("folder", "number"), list(variants_outside_the_lessons()))
+def test_a_variants_commands_earn_the_points_of_its_incident(folder, number, share_of):
+    """The nightly run also replays each variant with the other levels, which it could disturb."""
+    seed = incidents.seeds_of_variants(incidents.incidents_of(folder))[number]
+    share, causes = share_of(seed, with_levels=False)
+    assert share == pytest.approx(1), causes
 
 
 @pytest.mark.slow
@@ -68,7 +102,10 @@ def test_each_variant_is_solved_by_its_own_commands(folder, share_of):
 @pytest.mark.slow
 @pytest.mark.namespaces
 @pytest.mark.timeout(2400)
-@each_exercise
+@pytest.mark.parametrize(
+    "folder",
+    [pytest.param(f, id=f.name, marks=release_if(f in COPIED)) for f in incidents.EXERCISES],
+)
 def test_a_classmates_commands_earn_at_most_three_fifths(folder, share_of):
     """The other levels keep their model answers, so this is the most that copying can earn."""
     classmate, *others = incidents.seeds_of_variants(incidents.incidents_of(folder))

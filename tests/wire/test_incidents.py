@@ -50,6 +50,8 @@ def own_control_plane(runner):
         delete_cluster()
 
 
+@pytest.mark.release
+@pytest.mark.online  # test_incident_levels.py and test_lazy_repairs.py use the stand-ins
 @pytest.mark.timeout(400)
 @pytest.mark.parametrize("name", VARIANTS)
 def test_a_variant_shows_its_evidence_and_is_repaired(name, tmp_path):

@@ -77,6 +77,7 @@ def assert_is_accepted(runner):
     assert verdict.passed, message_of(verdict)
 
 
+@pytest.mark.release
 @pytest.mark.timeout(500)
 @pytest.mark.parametrize("case", CASES)
 def test_only_a_real_repair_earns_the_mark(case, tmp_path):
