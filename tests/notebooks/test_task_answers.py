@@ -8,11 +8,13 @@ import pytest
 from labkit.instructor.authoring.course.walkthrough import CORRECT, NOT_YET
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.outline.lesson import BLANK
+from tests.support.release_sample import drawn, release_if
 
 from .conftest import temporary_lab
 from .learner import Learner
 
 ANSWERS = tomllib.loads(Path(__file__).with_name("task_answers.toml").read_text())
+SAMPLE = drawn(ANSWERS, 6, "tasks")
 
 
 class Inventor(Learner):
@@ -41,7 +43,9 @@ class Inventor(Learner):
 @pytest.mark.slow
 @pytest.mark.namespaces
 @pytest.mark.id_range
-@pytest.mark.parametrize("task", ANSWERS)
+@pytest.mark.parametrize(
+    "task", [pytest.param(task, marks=release_if(task in SAMPLE)) for task in ANSWERS]
+)
 def test_a_task_tells_right_answers_from_wrong_ones(task, tmp_path):
     chapter, part = task.split(".")
     with temporary_lab() as paths:
