@@ -20,6 +20,7 @@ import nbformat
 import pytest
 from nbformat.v4 import new_code_cell, new_markdown_cell, new_notebook
 
+from labkit.base.files.stored_file import lock_file
 from labkit.base.polling import wait_until
 from labkit.grading.sandbox.temporary_lab import temporary_lab
 from labkit.instructor.authoring.course.walkthrough import Walkthrough
@@ -30,7 +31,8 @@ from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import course_files
 from labkit.records.course.markup import source_of
 from labkit.records.course.notebook_file import read_document
-from tests.support.releases import EVERY_RELEASE, LAST_RELEASE, LAST_TWO, RELEASES
+from tests.support.release_sample import drawn, release_if
+from tests.support.releases import EVERY_RELEASE, LAST_RELEASE, LAST_TWO, RELEASES, extract
 from tests.support.seed import COPY_SEED, with_copy_seed
 
 from .conftest import ROOT, installed_programs
@@ -41,6 +43,7 @@ from .terminal_student import TerminalStudent
 pytestmark = [pytest.mark.slow, pytest.mark.namespaces, pytest.mark.clean_home]
 
 CHAPTERS = os.environ.get("LABKIT_TEST_CHAPTERS", "05 07 16").split()
+PYTHON = ".venv/bin/python"
 NOTE = "A note of my own"
 COURSE = """
 id = "cs340"
@@ -149,7 +152,7 @@ def link_or_copy(source, target):
 def install(clone):
     """Install a clone as `make lab` does, but with this environment's dependencies."""
     venv.create(clone / ".venv", symlinks=True, clear=True)
-    python = clone / ".venv/bin/python"
+    python = clone / PYTHON
     run(sys.executable, "-m", "pip", "--python", python, "install", "--no-deps", "-e", clone)
     [packages] = clone.glob(".venv/lib/*/site-packages")
     # A .pth file would not do: the grader's sandbox sees only its own environment.
@@ -165,9 +168,36 @@ def install(clone):
 
 
 @pytest.fixture(scope="module")
-def released(tmp_path_factory):
+def built_once(request, tmp_path_factory):
+    """A function that returns a directory, which only the first worker to ask for it builds."""
+    shared = tmp_path_factory.getbasetemp()
+    if hasattr(request.config, "workerinput"):
+        shared = shared.parent
+
+    def directory(name, build):
+        folder, is_complete = shared / name, shared / f"{name}.complete"
+        with open(shared / f"{name}.lock", "a") as lock:
+            lock_file(lock)
+            if not is_complete.exists():
+                shutil.rmtree(folder, ignore_errors=True)
+                folder.mkdir()
+                build(folder)
+                is_complete.touch()
+        return folder
+
+    return directory
+
+
+@pytest.fixture(scope="module")
+def installed(built_once):
+    """A function that returns an installed clone of a commit. Tests share it, and only read it."""
+    return lambda commit: built_once(commit, lambda folder: install(clone_at(commit, folder)))
+
+
+@pytest.fixture(scope="module")
+def released(installed):
     """The Python of an installation of the last release."""
-    return install(clone_at(LAST_RELEASE, tmp_path_factory.mktemp("release")))
+    return installed(LAST_RELEASE) / PYTHON
 
 
 @pytest.fixture(autouse=True)
@@ -217,6 +247,7 @@ def finish_part(copy, number, before):
 
 
 @pytest.mark.parametrize("number", CHAPTERS)
+@pytest.mark.release
 def test_a_learner_keeps_their_home_and_finishes_the_part(number, released, tmp_path, monkeypatch):
     copy = tmp_path / "copy"
     labkit("course copy copy", released)
@@ -232,6 +263,7 @@ def test_a_learner_keeps_their_home_and_finishes_the_part(number, released, tmp_
     finish_part(copy, number, before)
 
 
+@pytest.mark.release
 def test_a_student_upgrades_first_and_then_the_instructor(released, tmp_path, monkeypatch):
     course, copy = tmp_path / "cs340", tmp_path / "copy"
     labkit("course new cs340", released)
@@ -312,6 +344,7 @@ def contents(*paths):
 @pytest.mark.parametrize(
     ("name", "is_published"), [("07-volumes", True), ("16-deployments", False)]
 )
+@pytest.mark.release
 def test_a_student_keeps_their_variant_and_their_marks_in_mid_incident(
     name, is_published, released, tmp_path, monkeypatch
 ):
@@ -402,6 +435,7 @@ def student_of(released, path, monkeypatch):
 
 
 @pytest.mark.timeout(900)
+@pytest.mark.release
 def test_a_hand_in_that_repeats_a_terminal_command_keeps_its_mark(released, tmp_path, monkeypatch):
     monkeypatch.setenv("LABKIT_LESSON_LABS", "on")
     labkit("exercise new 30-ticket", released)
@@ -431,6 +465,7 @@ def test_a_hand_in_that_repeats_a_terminal_command_keeps_its_mark(released, tmp_
 
 
 @pytest.mark.timeout(900)
+@pytest.mark.release
 def test_an_assigned_drill_keeps_its_mark(released):
     labkit("drill assign volumes drill --faults 1", released)
     seed, notebook = 7, nbformat.read("drill/drill.ipynb", 4)
@@ -446,6 +481,7 @@ def test_an_assigned_drill_keeps_its_mark(released):
 
 
 @pytest.mark.timeout(900)
+@pytest.mark.release
 def test_an_exam_keeps_its_mark(released, tmp_path):
     labkit("exam assign midterm set-quota", released)
     labkit("exercise release midterm", released)
@@ -462,9 +498,10 @@ def test_an_exam_keeps_its_mark(released, tmp_path):
 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("version", EVERY_RELEASE)
-def test_the_home_and_an_exercise_of_every_release_open_whole(version, tmp_path):
-    clone = clone_at(EVERY_RELEASE[version], tmp_path / "clone")
-    python = install(clone)
+@pytest.mark.release
+def test_the_home_and_an_exercise_of_every_release_open_whole(version, installed, tmp_path):
+    clone = installed(EVERY_RELEASE[version])
+    python = clone / PYTHON
     labkit("docker run --name mine -v data:/data busybox touch /data/orders /draft", python)
     labkit("docker commit mine mine:1", python)
     labkit("docker network create shop", python)
@@ -486,9 +523,10 @@ def scores(out="grades"):
 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("version", EVERY_RELEASE)
-def test_the_grades_and_decisions_of_every_release_open_whole(version, tmp_path):
-    clone = clone_at(EVERY_RELEASE[version], tmp_path / "clone")
-    python = install(clone)
+@pytest.mark.release
+def test_the_grades_and_decisions_of_every_release_open_whole(version, installed, tmp_path):
+    clone = installed(EVERY_RELEASE[version])
+    python = clone / PYTHON
     exercise = shutil.copytree(clone / "exercises/07-volumes", tmp_path / "exercises/07-volumes")
     for student, source in (("ada", "solution"), ("bo", "07-volumes"), ("cy", "07-volumes")):
         Path("in", student).mkdir(parents=True)
@@ -512,6 +550,7 @@ def test_the_grades_and_decisions_of_every_release_open_whole(version, tmp_path)
 
 
 @pytest.mark.timeout(900)
+@pytest.mark.release
 def test_a_class_in_mid_term_keeps_its_progress_and_its_decided_marks(
     released, tmp_path, monkeypatch
 ):
@@ -567,6 +606,7 @@ def parts_on_route(folder, name):
     return ids
 
 
+@pytest.mark.release
 def test_the_course_that_the_release_generated_is_published_again_unchanged(released):
     """It lists every chapter, in that release's order. The instructor has added a route."""
     labkit("course new cs340", released)
@@ -580,38 +620,55 @@ def test_the_course_that_the_release_generated_is_published_again_unchanged(rele
     assert parts_on_route(Path("published/.course"), "own") == parts
 
 
-@pytest.fixture(scope="module", params=LAST_TWO)
-def release_clone(request, tmp_path_factory):
-    return clone_at(LAST_TWO[request.param], tmp_path_factory.mktemp("release"))
+def changed_since(commit, directory):
+    """Return the numbers of the lessons that differ from a commit's in more than their imports."""
+    command = ["git", "diff", "--numstat", "--no-renames", "-Ifrom labkit", commit, "--", directory]
+    listing = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False).stdout
+    return set(re.findall(rf"(?m)^(?!0\t0\t).*\t{directory}/(\d\d)-", listing))
+
+
+def released_lessons(pattern):
+    """Yield each lesson of the last two releases. A release runs a sample of the changed ones.
+
+    For the others, the tests of today's lessons run the same code.
+    """
+    names = sorted(path.stem for path in ROOT.glob(pattern))
+    for version, commit in LAST_TWO.items():
+        changed = changed_since(commit, pattern.partition("/")[0])
+        sample = drawn([name for name in names if name[:2] in changed], 2, f"{version} {pattern}")
+        for name in names:
+            yield pytest.param(version, name, marks=release_if(name in sample))
 
 
 @pytest.mark.timeout(1500)
-@pytest.mark.parametrize("name", sorted(path.name for path in ROOT.glob("exercises/[0-9]*")))
-def test_a_released_exercise_gives_its_solution_full_marks(release_clone, name, tmp_path):
+@pytest.mark.parametrize(("version", "name"), list(released_lessons("exercises/[0-9]*")))
+def test_a_released_exercise_gives_its_solution_full_marks(version, name, tmp_path):
     """The home is new, so the grader has only the images that the release's own files ask for."""
     if name == "24-control-plane" and not installed_programs():
         pytest.skip("needs etcd and kube-apiserver")
-    exercise = shutil.copytree(release_clone / "exercises" / name, tmp_path / "exercises" / name)
+    exercise = extract(LAST_TWO[version], tmp_path, f"exercises/{name}") / "exercises" / name
     (tmp_path / "submissions").mkdir()
     shutil.copy(exercise / "solution.ipynb", "submissions/ada.ipynb")
     assert_full_marks(tmp_path, sys.executable, exercise)
 
 
-@pytest.fixture(scope="module")
-def published(release_clone, tmp_path_factory):
+@pytest.fixture
+def published(version, installed, built_once):
     """The whole course, as one of the last two releases publishes it."""
-    folder = tmp_path_factory.mktemp("published")
-    python = install(release_clone)
-    with temporary_lab() as environment, pytest.MonkeyPatch.context() as patch:
-        for name in ("LABKIT_HOME", "LABKIT_RUN"):
-            patch.setenv(name, environment[name])
-        labkit("course new cs340", python, folder)
-        labkit("course publish ../published --until all", python, folder / "cs340")
-    return folder / "published"
+    python = installed(LAST_TWO[version]) / PYTHON
+
+    def publish(folder):
+        with temporary_lab() as environment, pytest.MonkeyPatch.context() as patch:
+            for name in ("LABKIT_HOME", "LABKIT_RUN"):
+                patch.setenv(name, environment[name])
+            labkit("course new cs340", python, folder)
+            labkit("course publish ../published --until all", python, folder / "cs340")
+
+    return built_once(f"course-{version}", publish) / "published"
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("name", sorted(path.stem for path in ROOT.glob("notebooks/[0-9]*.ipynb")))
+@pytest.mark.parametrize(("version", "name"), list(released_lessons("notebooks/[0-9]*.ipynb")))
 def test_a_published_chapter_passes_its_own_checks(published, name, tmp_path, monkeypatch):
     if name == "24-control-plane" and not installed_programs():
         pytest.skip("needs etcd and kube-apiserver")
@@ -646,6 +703,7 @@ def list_chapters(course_file, names):
 
 
 @pytest.mark.parametrize("version", ["0.3.0", "0.4.0"])
+@pytest.mark.release
 def test_chapters_25_to_27_of_a_clone_take_precedence_after_a_pull(version, tmp_path):
     """The clone is moved to HEAD, so this tests only what is committed."""
     clone, copy = clone_at(RELEASES[version], tmp_path / "clone"), tmp_path / "copy"
