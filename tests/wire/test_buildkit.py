@@ -66,6 +66,7 @@ def project(clean_lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     client.close()
 
 
+@pytest.mark.release
 def test_dockerfiles_build_as_docker_engine_was_recorded_building_them(project: Project) -> None:
     (project.path / "unique").unlink()
     answers = dockerfiles.answers(project.docker, project.path, dockerfiles.all_cases())

@@ -17,7 +17,7 @@ from .test_catalog_servers import fetch, no_containers_stay, servers, until
 from .test_official_facts import pull
 
 __all__ = ["no_containers_stay", "servers"]
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.release]
 
 INIT = "/docker-entrypoint-initdb.d"
 STRANGER = "4321:4321"

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.release_sample import drawn, release_if
 from tests.wire.conftest import private_lab
 from tests.wire.lost_writes.cases import CASES
 from tests.wire.lost_writes.deployment import deployed, start_cluster
@@ -10,7 +11,17 @@ from tests.wire.lost_writes.matrix import is_correct, load, score
 pytestmark = [pytest.mark.slow, pytest.mark.namespaces, pytest.mark.timeout(1200)]
 
 
-@pytest.mark.parametrize("name", CASES)
+def stands_for_its_cause(name):
+    """A release runs one weakness for each cause, and the sound application that is quickest."""
+    cause = CASES[name].cause
+    if not cause:
+        return name == "guestbook"
+    return name in drawn((other for other in CASES if CASES[other].cause == cause), 1, cause)
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=release_if(stands_for_its_cause(name))) for name in CASES]
+)
 def test_a_case_is_judged_correctly(name):
     case = CASES[name]
     with private_lab() as lab:

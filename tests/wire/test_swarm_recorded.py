@@ -13,6 +13,7 @@ from tests.differential.engines import Engine, own_client
 from .conftest import Lab
 
 
+@pytest.mark.release
 def test_every_difference_from_the_recording_has_a_reason(
     lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
