@@ -13,7 +13,7 @@ from tests.support.releases import RELEASES
 
 from .test_upgrade import clone_at, install
 
-pytestmark = [pytest.mark.slow, pytest.mark.namespaces, pytest.mark.clean_home]
+pytestmark = [pytest.mark.release, pytest.mark.namespaces, pytest.mark.clean_home]
 
 WORKLOADS = """
 apiVersion: apps/v1

@@ -13,7 +13,7 @@ import pytest
 
 from tests.support.releases import LAST_RELEASE, RELEASES
 
-pytestmark = [pytest.mark.slow, pytest.mark.namespaces]
+pytestmark = [pytest.mark.release, pytest.mark.namespaces]
 
 ROOT = Path(__file__).parents[2]
 FIRST = "21134b6"  # it has no services and no Kubernetes

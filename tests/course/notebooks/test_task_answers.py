@@ -10,8 +10,10 @@ from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.outline.lesson import BLANK
 from tests.course.conftest import temporary_lab
 from tests.support.learners.learner import Learner
+from tests.support.release_sample import drawn, release_if
 
 ANSWERS = tomllib.loads(Path(__file__).with_name("task_answers.toml").read_text())
+SAMPLE = drawn(ANSWERS, 6, "tasks")
 
 
 class Inventor(Learner):
@@ -40,7 +42,9 @@ class Inventor(Learner):
 @pytest.mark.slow
 @pytest.mark.namespaces
 @pytest.mark.id_range
-@pytest.mark.parametrize("task", ANSWERS)
+@pytest.mark.parametrize(
+    "task", [pytest.param(task, marks=release_if(task in SAMPLE)) for task in ANSWERS]
+)
 def test_a_task_tells_right_answers_from_wrong_ones(task, tmp_path):
     chapter, part = task.split(".")
     with temporary_lab() as paths:

@@ -146,7 +146,7 @@ def succeed(lab, directory, line):
 @pytest.mark.parametrize(
     "line",
     [
-        pytest.param(line, marks=() if "large" in line.split()[:4] else pytest.mark.slow)
+        pytest.param(line, marks=() if "large" in line.split()[:4] else pytest.mark.release)
         for line in REFUSALS
     ],
 )
@@ -157,7 +157,7 @@ def test_the_refusal_names_the_limit(lab, inputs, line):
     assert "internal error" not in result.stdout
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_inputs_as_large_as_real_ones_are_read(lab, tmp_path):
     field = {"description": "An explanation of this field. " * 8, "type": "string"}
     rows = "".join(f"  field{n}: {json.dumps(field)}\n" for n in range(20_000))
@@ -167,7 +167,7 @@ def test_inputs_as_large_as_real_ones_are_read(lab, tmp_path):
     assert "65535" in succeed(lab, tmp_path, "compose -p turn config")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     "lines",
     [

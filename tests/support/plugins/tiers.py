@@ -72,7 +72,7 @@ def possible_tiers(root: Path, file: str) -> set[str]:
     """Return the tiers that a file's tests may have, without the cost of importing it."""
     text = (root / file).read_text(encoding="utf-8")
     tiers = {tier for tier in TIERS if f"mark.{tier}" in text}
-    if "with_tiers(" in text:
+    if "with_tiers(" in text or "release_if(" in text:
         tiers.add("release")
     if not _MODULE_MARKER.search(text):
         tiers.add(DEFAULT_TIERS[file.split("/")[1]])

@@ -14,6 +14,7 @@ from tests.support.differential.engines import Engine, own_client
 pytestmark = pytest.mark.slow
 
 
+@pytest.mark.release
 def test_every_difference_from_the_recording_has_a_reason(
     lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
