@@ -117,6 +117,12 @@ def test_the_tiers_run_every_test_once(project: Path) -> None:
     }
 
 
+def test_a_tier_that_a_files_text_hides_is_refused(project: Path) -> None:
+    hidden = "import pytest\n@getattr(pytest.mark, 'slow')\ndef test_it(): pass"
+    (project / "tests/unit/test_hidden.py").write_text(hidden)
+    run_pytest(project, "--tier=quick", statuses=(pytest.ExitCode.USAGE_ERROR,))
+
+
 def test_a_directory_says_what_its_tests_need_and_mirrors_what_they_test() -> None:
     """Put a test of labkit/load that needs a lab into tests/lab/load: `make verify` looks there."""
     misplaced = []

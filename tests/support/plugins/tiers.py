@@ -59,13 +59,20 @@ def lesson_of(nodeid: str) -> str:
     return match[1] if match and nodeid.startswith(_ABOUT_LESSONS) else ""
 
 
+def _default_tier(path: str) -> str:
+    directory = path.split("/")[1]
+    if directory not in DEFAULT_TIERS:
+        raise pytest.UsageError(f"Move {path} to what it needs: tests/{'|'.join(DEFAULT_TIERS)}.")
+    return DEFAULT_TIERS[directory]
+
+
 def tier_of(item: pytest.Item) -> str:
     for node in item.iter_parents():
         markers = {marker.name for marker in node.own_markers}
         for tier in _PRECEDENCE:
             if tier in markers:
                 return tier
-    return DEFAULT_TIERS[item.nodeid.split("/")[1]]
+    return _default_tier(item.nodeid)
 
 
 def possible_tiers(root: Path, file: str) -> set[str]:
@@ -75,7 +82,7 @@ def possible_tiers(root: Path, file: str) -> set[str]:
     if "with_tiers(" in text or "release_if(" in text:
         tiers.add("release")
     if not _MODULE_MARKER.search(text):
-        tiers.add(DEFAULT_TIERS[file.split("/")[1]])
+        tiers.add(_default_tier(file))
     return tiers
 
 
@@ -114,6 +121,12 @@ def _is_planned(item: pytest.Item, plan: Path) -> bool:
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     if tiers := config.getoption("tier"):
+        for file, tier in {(file_of(item.nodeid), tier_of(item)) for item in items}:
+            if tier not in possible_tiers(config.rootpath, file):
+                raise pytest.UsageError(
+                    f"`--tier {tier}` would overlook {file}, whose text does not name that tier. "
+                    "Write the marker in that file, or teach possible_tiers() where it comes from."
+                )
         keep_only(config, items, [item for item in items if tier_of(item) in tiers])
     if plan := config.getoption("plan"):
         keep_only(config, items, [item for item in items if _is_planned(item, plan)])

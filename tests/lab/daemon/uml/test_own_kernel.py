@@ -339,22 +339,27 @@ def test_a_class_is_graded_under_the_own_kernel(lab, tmp_path):
     assert (ada["score"], float(bob["score"])) == (ada["max"], 0)
 
 
-HOST_PACKAGES = ("engine", "isolation", "network", "builder", "image", "oci", "machine")
+HOST_PACKAGES = (
+    *("engine", "network", "image", "image/builder"),
+    *("isolation", "isolation/oci", "isolation/machine", "isolation/escapes"),
+)
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("folder", [*(f"system/host/{name}" for name in HOST_PACKAGES), "escape"])
+@pytest.mark.parametrize("folder", HOST_PACKAGES)
 def test_the_system_tests_pass_under_the_own_kernel(lab, folder):
     """As on the machine's kernel: real containers, and engines that are killed. /tmp lies on the
     kernel's disk, for the machine's own can only be read there; a clone in it stays in sight."""
-    if folder != "system/host/engine":
+    if folder != "engine":
         need_built_kernel()
     # These force the fallback for kernels without `fib`. This one has `fib`, and no iptables.
     need_iptables = (
         "test_missing_expressions.py::test_iptables_matches_replace_fib_and_socket",
         "test_services.py::test_a_virtual_ip_and_a_node_port_balance_over_all_backends[False]",
     )
+    paths = ROOT.glob(f"tests/lab/host/{folder}/test_*.py")
+    files = sorted(path for path in paths if path.name != "test_podman.py")
     ours = sorted({str(ROOT), sys.prefix, sys.base_prefix, str(need_kernel().parent)})
     script = f"""
         set -e
@@ -367,7 +372,7 @@ def test_the_system_tests_pass_under_the_own_kernel(lab, folder):
         [
             *(sys.executable, "-m", "labkit.daemon.uml.run", "sh", "-c", script, "sh"),
             *(sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"),
-            *("-m", "not slow", f"tests/{folder}"),
+            *("--tier=quick,long", *files),
             *(f"--deselect=tests/lab/host/network/{test}" for test in need_iptables),
         ],
         cwd=ROOT,

@@ -40,8 +40,8 @@ async def lines_of(store: ImageStore, name: str, options: PullOptions = OFFLINE)
 def only_long_tests_download(
     request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """Hide apt from the quick tests, which use only installed packages."""
-    if not any(request.node.get_closest_marker(tier) for tier in ("long", "slow")):
+    """Hide apt from the tests without a tier of their own, which use only installed packages."""
+    if not any(marker.name in ("long", "slow") for marker in request.node.own_markers):
         monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
 

@@ -34,7 +34,7 @@ def test_a_task_that_was_copied_out_of_its_chapter_still_runs(shell):
 
 
 def test_the_header_is_read_as_in_javascript():
-    cases = Path(__file__).parents[3] / "javascript/writefile_cells.json"
+    cases = Path(__file__).parents[3] / "external/jupyter/writefile_cells.json"
     for source, parts in json.loads(cases.read_text()):
         cell = parse_writefile(source)
         assert (cell and [cell.name, cell.appends, cell.body]) == parts
