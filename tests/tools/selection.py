@@ -22,9 +22,12 @@ INSTALLED = {
 }
 """Files that no record sees, because they act through the installation, and what they reach."""
 BEFORE_LANDING = ("quick", "long")
-COSTLY_BUDGET_S = 300
+COSTLY_BUDGET_S = 180
 """The time for tests of the tiers release and slow, beyond those that were edited themselves."""
-UNRECORDED_TEST_S = 30
+UNRECORDED_S, UNRECORDED_UNIT_S = 30, 3
+"""The time that a costly test is taken to need, until one of its group has been recorded."""
+TRACING_FACTOR = 2
+"""How much longer a unit test takes while it is recorded. Other tests mostly wait for processes."""
 _LESSON_FILE = re.compile(r"(?:notebooks|exercises)/(\d\d(?=-)|build-[a-z]+)")
 
 
@@ -36,7 +39,7 @@ class Choice:
     tier: str
     lesson: str | None
     """None for all tests of the tier, in a file whose record may be out of date."""
-    seconds: float | None
+    seconds: float
     reason: str
     nearness: int = 0
     """How many directories the test's place has in common with the changed file's."""
@@ -63,6 +66,21 @@ def _place(file: str) -> tuple[str, ...]:
 def _nearness(test: str, changed: str) -> int:
     place = _place(test)
     return len(place) if _place(changed)[: len(place)] == place else 0
+
+
+def _expected_seconds(test: str, group: Group) -> float:
+    is_unit = test.startswith("tests/unit/")
+    if group.seconds is not None:
+        return group.seconds / (TRACING_FACTOR if is_unit else 1)
+    if group.tier in BEFORE_LANDING:
+        return 0
+    return group.tests * (UNRECORDED_UNIT_S if is_unit else UNRECORDED_S)
+
+
+def _may_affect(changed: str, test: str) -> bool:
+    """Without a record, only other test files and the manual can be ruled out."""
+    is_manual = changed.startswith("docs/") or changed in ("CHANGELOG.md", "CONTRIBUTING.md")
+    return not is_test(changed) and not (is_manual and not test.startswith("tests/unit/"))
 
 
 class Selector:
@@ -116,15 +134,15 @@ class Selector:
         is_own = test == changed
         if lesson and group.lesson and (nearness or not _place(test)):
             is_own, reason = True, f"are about {changed}"
-        is_in_doubt = (group.seconds is None or test in self.outdated) and not is_test(changed)
+        is_in_doubt = (group.seconds is None or test in self.outdated) and _may_affect(
+            changed, test
+        )
         # Anything may affect those, so of the costly ones only the near ones count.
         if reason is None and is_in_doubt and (group.tier in BEFORE_LANDING or nearness):
             reason = "have no current record"
         if reason is None:
             return None
-        seconds = group.seconds
-        if seconds is None and group.tier not in BEFORE_LANDING:
-            seconds = group.tests * UNRECORDED_TEST_S
+        seconds = _expected_seconds(test, group)
         return Choice(test, group.tier, group.lesson, seconds, reason, nearness, is_own)
 
     def _reasons(self, changed: str) -> dict[str, str]:
@@ -192,7 +210,7 @@ def within_budget(choices: list[Choice], workers: int) -> tuple[list[Choice], li
     The nearest of those come first, and the shortest among equals.
     """
     taken, left, budget_s = [], [], COSTLY_BUDGET_S * workers
-    for choice in sorted(choices, key=lambda choice: (-choice.nearness, choice.seconds or 0)):
+    for choice in sorted(choices, key=lambda choice: (-choice.nearness, choice.seconds)):
         if choice.is_own or not choice.is_costly:
             taken.append(choice)
         elif choice.seconds <= min(budget_s, COSTLY_BUDGET_S):

@@ -68,7 +68,7 @@ def expected_seconds(choices: list[Choice]) -> float:
         seconds = Counter()
         for choice in choices:
             if choice.file.startswith("tests/browser/") == has_browser:
-                seconds[choice.file] += choice.seconds or 0
+                seconds[choice.file] += choice.seconds
         if seconds:
             workers = workers_for(is_busy=has_browser)
             whole = [seconds[file] for file in seconds if unit_of(f"{file}::test") == file]
@@ -100,7 +100,9 @@ def describe(taken: list[Choice], left: list[Choice]) -> list[str]:
         lines += [f"{count:5} of the test files {reason}", f"        {places(choices)}"]
     if left:
         cost = minutes(expected_seconds(left))
-        lines.append(f"Left to a release or the nightly run, unless you give ARGS=--all: {cost}")
+        lines.append(
+            f"Left to a release or the nightly run, unless you give ARGS=--all: about {cost}"
+        )
         lines.append(f"        {places(left)}")
     return lines
 

@@ -106,9 +106,9 @@ def test_a_change_selects_the_tests_that_it_can_affect(select, changed, tests):
         pytest.param(Entry([Group("long", "", 1, 9)], ["labkit/moved.py"]), id="outdated"),
     ],
 )
-def test_a_test_without_a_current_record_runs_after_any_change(select, entry):
+def test_a_test_without_a_current_record_runs_after_any_change_of_the_code(select, entry):
     record = {file: entry for file, entry in {**RECORD, RUN: entry}.items() if entry}
-    assert select("docs/views.md", record) == {DOCS, RUN}
+    assert select("labkit/marks/table.py", record) == {MARKS, RUN}
 
 
 def test_costly_tests_run_nearest_first_within_a_budget_and_the_rest_is_named():
@@ -122,7 +122,7 @@ def test_costly_tests_run_nearest_first_within_a_budget_and_the_rest_is_named():
     assert describe(taken, left) == [
         "    3 of the test files use it",
         "        lab/long, lab/near, lab/own",
-        "Left to a release or the nightly run, unless you give ARGS=--all: 6 min",
+        "Left to a release or the nightly run, unless you give ARGS=--all: about 4 min",
         "        lab/far",
     ]
 

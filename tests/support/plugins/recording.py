@@ -23,6 +23,9 @@ from tests.support.plugins.tiers import file_of, lesson_of, tier_of
 from tests.support.project import Project, find_imports, project_files
 from tests.support.record import Entry, Group, read_record, write_record
 
+PLUGINS = "tests/support/plugins/"
+"""Every test uses them."""
+
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--record", action="store_true", help="renew what `make verify` selects by")
@@ -139,7 +142,7 @@ class Recorder:
             old, used = record.get(file, Entry()), self.used[file]
             for entry in old.used:  # the file's other tiers have not run
                 used.update(project.covered_by(entry))
-            used.intersection_update(project.files)
+            used = {name for name in used.intersection(project.files) if PLUGINS not in name}
             record[file] = Entry(self._timed_groups(file, old), project.shorten(file, used))
         write_record(root, record)
 

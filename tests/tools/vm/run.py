@@ -446,7 +446,7 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser.add_argument("tests", nargs="*", help="instead of what each of the three proves")
     parser.add_argument("--as", dest="who", choices=("root", "user", "lab", "all"), default="all")
     parser.add_argument("--stock", action="store_true", help="delegate only what Debian does")
-    parser.add_argument("--marks", default="not slow", help="pytest's -m")
+    parser.add_argument("--marks", default="not slow and not release", help="pytest's -m")
     parser.add_argument("--command", help="run this instead of pytest")
     parser.add_argument("--memory", type=int, default=2048, help="MB")
     parser.add_argument("--cpus", type=int, default=2)
