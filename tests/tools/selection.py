@@ -23,7 +23,7 @@ INSTALLED = {
 """Files that no record sees, because they act through the installation, and what they reach."""
 BEFORE_LANDING = ("quick", "long")
 COSTLY_BUDGET_S = 180
-"""The time for tests of the tiers release and slow, beyond those that were edited themselves."""
+"""The time for tests of the tiers release and slow, beyond those that always run."""
 UNRECORDED_S, UNRECORDED_UNIT_S = 30, 3
 """The time that a costly test is taken to need, until one of its group has been recorded."""
 TRACING_FACTOR = 2
@@ -211,7 +211,8 @@ def within_budget(choices: list[Choice], workers: int) -> tuple[list[Choice], li
     """
     taken, left, budget_s = [], [], COSTLY_BUDGET_S * workers
     for choice in sorted(choices, key=lambda choice: (-choice.nearness, choice.seconds)):
-        if choice.is_own or not choice.is_costly:
+        guards_the_package = choice.tier == "release" and choice.nearness > 1
+        if choice.is_own or guards_the_package or not choice.is_costly:
             taken.append(choice)
         elif choice.seconds <= min(budget_s, COSTLY_BUDGET_S):
             taken.append(choice)

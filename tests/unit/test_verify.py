@@ -119,6 +119,8 @@ def test_costly_tests_run_nearest_first_within_a_budget_and_the_rest_is_named():
     own, long = choice("own", "slow", is_own=True), choice("long", "long")
     taken, left = within_budget([far, near, own, long], workers=1)
     assert (set(taken), left) == ({near, own, long}, [far])
+    guard = choice("guard", "release", nearness=2)
+    assert within_budget([near, guard], workers=0) == ([guard], [near])
     assert describe(taken, left) == [
         "    3 of the test files use it",
         "        lab/long, lab/near, lab/own",
