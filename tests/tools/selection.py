@@ -28,6 +28,7 @@ UNRECORDED_S, UNRECORDED_UNIT_S = 30, 3
 """The time that a costly test is taken to need, until one of its group has been recorded."""
 TRACING_FACTOR = 2
 """How much longer a unit test takes while it is recorded. Other tests mostly wait for processes."""
+UNRECORDED = "have no current record"
 _LESSON_FILE = re.compile(r"(?:notebooks|exercises)/(\d\d(?=-)|build-[a-z]+)")
 
 
@@ -115,7 +116,14 @@ class Selector:
                 options = [choice for choice in options if choice]
                 if options:
                     choices.append(
-                        max(options, key=lambda choice: (choice.is_own, choice.nearness))
+                        max(
+                            options,
+                            key=lambda choice: (
+                                choice.is_own,
+                                choice.nearness,
+                                choice.reason != UNRECORDED,
+                            ),
+                        )
                     )
         return choices
 
@@ -137,9 +145,8 @@ class Selector:
         is_in_doubt = (group.seconds is None or test in self.outdated) and _may_affect(
             changed, test
         )
-        # Anything may affect those, so of the costly ones only the near ones count.
-        if reason is None and is_in_doubt and (group.tier in BEFORE_LANDING or nearness):
-            reason = "have no current record"
+        if reason is None and is_in_doubt:
+            reason = UNRECORDED
         if reason is None:
             return None
         seconds = _expected_seconds(test, group)
@@ -214,6 +221,8 @@ def within_budget(choices: list[Choice], workers: int) -> tuple[list[Choice], li
         guards_the_package = choice.tier == "release" and choice.nearness > 1
         if choice.is_own or guards_the_package or not choice.is_costly:
             taken.append(choice)
+        elif choice.reason == UNRECORDED and not choice.nearness:
+            left.append(choice)  # nothing says which of these would be worth the time
         elif choice.seconds <= min(budget_s, COSTLY_BUDGET_S):
             taken.append(choice)
             budget_s -= choice.seconds

@@ -111,6 +111,13 @@ def test_a_test_without_a_current_record_runs_after_any_change_of_the_code(selec
     assert select("labkit/marks/table.py", record) == {MARKS, RUN}
 
 
+def test_a_distant_costly_test_without_a_record_is_named_as_left(select, root):
+    record = {**RECORD, RUN: Entry([Group("slow", "", 1, None)])}
+    choices = Selector(Project(root, IMPORTS), record).choose(["labkit/marks/table.py"])
+    taken, left = within_budget(choices, workers=1)
+    assert ([choice.file for choice in taken], [choice.file for choice in left]) == ([MARKS], [RUN])
+
+
 def test_costly_tests_run_nearest_first_within_a_budget_and_the_rest_is_named():
     def choice(name, tier, **options):
         return Choice(f"tests/lab/{name}", tier, "", COSTLY_BUDGET_S, "use it", **options)
