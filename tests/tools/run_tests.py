@@ -19,7 +19,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.support.plugins.tiers import possible_tiers, tier_list
-from tests.support.project import project_files
 from tests.tools.selection import is_test
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -145,7 +144,9 @@ def main() -> int:
         if not (ROOT / path).exists():
             parser.error(f"there is no {path}. To run a single test, use .venv/bin/pytest.")
     plan = []
-    for file in filter(is_test, project_files(ROOT)):
+    # Not from Git: a downloaded archive has no repository.
+    files = (str(path.relative_to(ROOT)) for path in ROOT.glob("tests/**/test_*.py"))
+    for file in filter(is_test, files):
         if any(map(Path(file).is_relative_to, paths or ["tests"])):
             plan += [(file, tier, None) for tier in possible_tiers(ROOT, file) & set(args.tier)]
     arguments = [word for word in others if word not in paths]
