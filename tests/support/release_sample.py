@@ -8,7 +8,7 @@ from tests.support.seed import SEED
 
 
 def drawn(choices, count, subject):
-    """Return up to `count` of the choices, which the tests' seed draws anew for each subject."""
+    """Return up to `count` of the choices, drawn by the tests' seed and the subject."""
     choices = sorted(choices)
     return random.Random(f"{SEED} {subject}").sample(choices, min(count, len(choices)))
 
