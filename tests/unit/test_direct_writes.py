@@ -39,7 +39,7 @@ ALLOWED = {
     "the path is the lab's (base/lab/lab_files.py), or in another directory of labkit's own": """
         course_sources._download_once course_sources._load course_sources.remove_downloaded_bundles
         downloads._follow_new_lists
-        downloads.download_packages exam_mode.pause_advice exam_mode.resume_advice
+        downloads.download_packages help_policy.pause_advice help_policy.resume_advice
         journal._write
         history.open_exercise loads.stop node_contexts.select_node record._append record.forget
         reset.reset_labs sandbox._prepare last_publication.save
@@ -58,7 +58,7 @@ ALLOWED = {
         own_kernel.offer_kernel
         lab_trash._reduce_to_volumes lab_trash._remove_all_but
         storage._remove_packages storage.remove_parts lesson_variables.record_variables
-        move._choose_kernel practice.set_unsolved_drill tools.install_package unexpected._append
+        move._choose_kernel help_policy.set_unsolved_drill tools.install_package unexpected._append
     """,
     "it has compared the file with what it wrote": "runner._broken_files",
     "it runs in the grader, or puts back what was there": """

@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import NamedTuple
+from enum import Enum, StrEnum, auto
+from typing import Any, TypedDict, Unpack
 
 from labkit.base.output.sanitize import strip_ansi
 from labkit.client.diagnosis.model import Diagnosis
@@ -27,33 +28,173 @@ _NO_VALUE = re.compile(
 _EXCERPT_MAX = 300
 
 
-class Finding(NamedTuple):
-    """A sentence on one object. `command` shows the same fact on any engine or cluster."""
+class Kind(StrEnum):
+    """The base of the enums that name what a rule has found, such as `DockerKind`."""
+
+
+class Severity(Enum):
+    """What a finding means for the verdict on its subject."""
+
+    FAULT = auto()
+    UNSETTLED = auto()
+    """No fault so far, but still starting or changing."""
+    DOUBT = auto()
+    """A fault unless the user intends it, which no state shows. It rules out an all-clear."""
+    NOTE = auto()
+    """A fact that may be intended, or may be what the user is looking for."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Evidence:
+    """A sentence, and the command that shows the same fact on any engine or cluster."""
 
     text: str
     command: str
-    is_fault: bool = True
-    is_unsettled: bool = False
-    """True for what is no fault so far, but is still starting or changing."""
-    is_doubt: bool = False
-    """True for what rules out an all-clear, although only the user can tell if it is a fault."""
     output: tuple[str, ...] = ()
     """The lines of the command's output that hold the program's complaint."""
 
 
+@dataclass(frozen=True)
+class Subject:
+    """The object that a finding is about. `kind` is Docker's word for it, or Kubernetes' kind."""
+
+    kind: str
+    name: str
+    namespace: str = ""
+
+    def finding(
+        self,
+        severity: Severity,
+        kind: Kind,
+        text: str,
+        command: str,
+        *,
+        output: tuple[str, ...] = (),
+        next_command: str = "",
+    ) -> Finding:
+        """Return a finding on this object."""
+        evidence = Evidence(text=text, command=command, output=output)
+        return Finding(
+            kind=kind, subject=self, evidence=evidence, severity=severity, next_command=next_command
+        )
+
+    def fault(self, kind: Kind, text: str, command: str, **details: Unpack[_Details]) -> Finding:
+        return self.finding(Severity.FAULT, kind, text, command, **details)
+
+    def unsettled(
+        self, kind: Kind, text: str, command: str, **details: Unpack[_Details]
+    ) -> Finding:
+        return self.finding(Severity.UNSETTLED, kind, text, command, **details)
+
+    def doubt(self, kind: Kind, text: str, command: str, **details: Unpack[_Details]) -> Finding:
+        return self.finding(Severity.DOUBT, kind, text, command, **details)
+
+    def note(self, kind: Kind, text: str, command: str, **details: Unpack[_Details]) -> Finding:
+        return self.finding(Severity.NOTE, kind, text, command, **details)
+
+
+class _Details(TypedDict, total=False):
+    output: tuple[str, ...]
+    next_command: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Finding:
+    """What one rule has found out about one object."""
+
+    kind: Kind
+    subject: Subject
+    evidence: Evidence
+    severity: Severity
+    next_command: str = ""
+    """The command that repairs it, if one is certain to. The sentence does not repeat it."""
+
+    @property
+    def text(self) -> str:
+        return self.evidence.text
+
+    @property
+    def is_fault(self) -> bool:
+        return self.severity is Severity.FAULT
+
+    def with_evidence(self, **changes: Any) -> Finding:
+        """Return the finding with other values for these fields of its evidence."""
+        return replace(self, evidence=replace(self.evidence, **changes))
+
+    # -- the untyped form, until all rules are converted --
+
+    def __init__(
+        self,
+        text: str = "",
+        command: str = "",
+        is_fault: bool = True,
+        is_unsettled: bool = False,
+        is_doubt: bool = False,
+        output: tuple[str, ...] = (),
+        **fields: Any,
+    ) -> None:
+        flags = zip(Severity, (is_fault, is_unsettled, is_doubt, True), strict=True)
+        defaults = {
+            "kind": _Untyped.UNTYPED,
+            "subject": Subject("", ""),
+            "evidence": Evidence(text=text, command=command, output=output),
+            "severity": next(severity for severity, is_set in flags if is_set),
+            "next_command": "",
+        }
+        vars(self).update(defaults | fields)
+
+    @property
+    def command(self) -> str:
+        return self.evidence.command
+
+    @property
+    def output(self) -> tuple[str, ...]:
+        return self.evidence.output
+
+    @property
+    def is_unsettled(self) -> bool:
+        return self.severity is Severity.UNSETTLED
+
+    @property
+    def is_doubt(self) -> bool:
+        return self.severity is Severity.DOUBT
+
+    def _replace(self, **changes: Any) -> Finding:
+        names = "text", "command", "is_fault", "is_unsettled", "is_doubt", "output"
+        fields = {name: getattr(self, name) for name in names} | changes
+        return Finding(
+            **fields, kind=self.kind, subject=self.subject, next_command=self.next_command
+        )
+
+
+class _Untyped(Kind):
+    UNTYPED = auto()
+
+
 def note(text: str, command: str) -> Finding:
-    """Return a finding that may be intended, or may be what the user is looking for."""
     return Finding(text, command, is_fault=False)
 
 
 def doubt(text: str, command: str) -> Finding:
-    """Return a finding that is a fault unless the user intends it, which no state shows."""
     return Finding(text, command, is_fault=False, is_doubt=True)
 
 
 def unsettled(text: str, command: str) -> Finding:
-    """Return a finding on something that is still starting or changing."""
     return Finding(text, command, is_fault=False, is_unsettled=True)
+
+
+# -- end of the untyped form --
+
+
+def try_next(finding: Finding) -> str:
+    """Return a finding as one line of advice, with its commands spelt as magics."""
+    text = finding.text
+    if finding.next_command:
+        text += f": `{finding.next_command}`"
+    elif finding.evidence.output:
+        text += f": see `{finding.evidence.command}`"
+    text = text.replace("`docker compose ", "`%compose ")
+    return re.sub(r"`(?=(?:docker|kubectl) )", "`%", text)
 
 
 @dataclass
@@ -93,7 +234,7 @@ class Report:
 
     @property
     def is_unsettled(self) -> bool:
-        return any(finding.is_unsettled for finding in self.findings)
+        return any(finding.severity is Severity.UNSETTLED for finding in self.findings)
 
 
 def unix_time(timestamp: str) -> float:

@@ -144,6 +144,11 @@ class Diagnosis:
         """The first hop that fails."""
         return next((hop for hop in self.hops if hop.status == "failed"), None)
 
+    @property
+    def texts(self) -> list[str]:
+        """Everything that it says, in which a `HelpPolicy` looks for the objects of a drill."""
+        return [self.source, *(f"{hop.finding} {hop.command}" for hop in self.hops)]
+
     def ok(self, name: str, finding: str, command: str = "") -> None:
         self.hops.append(Hop(name, "ok", finding, command))
 
