@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.commands.advice.messages import ADVICE, advise
+from labkit.client.diagnosis.docker_messages import ADVICE, advise
 from labkit.commands.advice.remarks import remark
 from labkit.views.packets.state import no_capture_error
 

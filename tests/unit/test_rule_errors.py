@@ -9,7 +9,7 @@ TESTS = '''
 import os, subprocess, sys, tempfile
 
 RULE = """
-from labkit.commands.advice import RuleGuard
+from labkit.commands.explain import RuleGuard
 with RuleGuard():
     {}["absent"]
 """

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 from labkit.base.errors import LabkitError, NotFound
 from labkit.base.files.text_files import read_text
+from labkit.base.lab.paths import LabPaths
 from labkit.base.network.socket_probe import (
     Attempt,
     Listener,
@@ -35,6 +36,7 @@ from labkit.client.diagnosis.model import Destination, Sockets
 from labkit.client.lesson_labs import spare_ports
 from labkit.client.node_contexts import node_address
 from labkit.client.targets.selection import DEFAULT_NODE, ClusterTarget, selected_cluster
+from labkit.records.help_policy import help_policy
 
 if TYPE_CHECKING:
     from labkit.client.diagnosis.kube_facts import Cluster
@@ -64,6 +66,7 @@ class Facts:
         self._clients = contextlib.ExitStack()
         self.engine = engine or self._owned(Client.from_environment())
         self._lab = lab or self._owned(LabClient())
+        self.help = help_policy(LabPaths.from_environment())
         self._sockets: dict[tuple[str, str], Sockets | None] = {}
         self._started: dict[str, dict[str, Container]] = {}
         self._listed: set[str] = set()

@@ -276,6 +276,12 @@ def conceal(text: str, secrets: Collection[str]) -> str:
     return _QUOTATION.sub(mask, text)
 
 
+def concealed(finding: Finding, secrets: Collection[str]) -> Finding:
+    """Return a finding without secrets in what it quotes."""
+    output = tuple(mask_secrets(line, secrets) for line in finding.evidence.output)
+    return finding.with_evidence(text=conceal(finding.text, secrets), output=output)
+
+
 def mask_secrets(words: str, secrets: Collection[str]) -> str:
     """Mask these secrets in a program's words, and whatever follows a name such as `password=`."""
     values = {line.strip() for secret in secrets for line in secret.splitlines()}

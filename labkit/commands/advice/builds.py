@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import posixpath
 import re
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import chain, islice
@@ -13,8 +14,8 @@ from shlex import quote
 
 from labkit.base.errors import LabkitError
 from labkit.base.files.text_files import decode
-from labkit.commands.advice.packages import explain_offline_package
-from labkit.commands.advice.processes import Process, explain_failure, missing_program
+from labkit.client.diagnosis.packages import explain_offline_package
+from labkit.client.diagnosis.processes import Process, explain_failure, missing_program
 from labkit.commands.advice.typed_line import TypedLine, closest
 
 _FILES_MAX = 5000
@@ -34,6 +35,7 @@ class Build:
     output: str
     dockerfile: str = ""
     context: Path | None = None
+    offline_managers: Callable[[], Sequence[str]] = tuple
 
     @cached_property
     def step(self) -> str:
@@ -97,7 +99,15 @@ def explain_build(build: Build) -> str | None:
     if not build.step.upper().startswith("RUN") or "/" in missing_program(build.step_output)[:2]:
         return None
     user, workdir = build.setting("USER"), build.setting("WORKDIR")
-    return explain_failure(Process((), build.step_output, "a list after RUN", user, workdir))
+    process = Process(
+        (),
+        build.step_output,
+        "a list after RUN",
+        user,
+        workdir,
+        offline_managers=build.offline_managers,
+    )
+    return explain_failure(process)
 
 
 def _continuation(build: Build) -> str | None:
@@ -206,7 +216,7 @@ def _packages(build: Build) -> str | None:
     before_install = build.earlier + build.step.partition(" install")[0]
     if re.search(r"apt(-get)? (-\S+ )*update", before_install.rpartition("/var/lib/apt/lists")[2]):
         name = package[1] or package[2]
-        return explain_offline_package(build.output) or (
+        return explain_offline_package(build.output, build.offline_managers) or (
             f"apt’s lists have no package {name}: `apt-cache search WORD` finds the right name"
         )
     return (

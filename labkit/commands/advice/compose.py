@@ -7,6 +7,9 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
+from labkit.client.diagnosis.endings import explain_slow_stop, failed_health_check
+from labkit.client.diagnosis.engine_evidence import EngineEvidence
+from labkit.client.diagnosis.patterns import first_match
 from labkit.commands.advice.builds import Build, explain_build
 from labkit.commands.advice.containers import (
     explain_exit,
@@ -15,9 +18,6 @@ from labkit.commands.advice.containers import (
     explain_output,
     watch_start,
 )
-from labkit.commands.advice.endings import explain_slow_stop, failed_health_check
-from labkit.commands.advice.evidence import EngineEvidence
-from labkit.commands.advice.messages import first_match
 from labkit.commands.advice.typed_line import TypedLine, read_line
 from labkit.commands.compose import COMMANDS
 from labkit.commands.compose.labels import ONE_OFF, PROJECT, SERVICE, WORKING_DIR

@@ -9,13 +9,13 @@ from labkit.base.types import Json
 from labkit.client.diagnosis.collect import Facts
 from labkit.client.diagnosis.diagnose import Source, confirm, find_source, walk
 from labkit.client.diagnosis.docker_facts import Container
+from labkit.client.diagnosis.engine_evidence import EngineEvidence
 from labkit.client.diagnosis.mentions import after_failure, may_name_destination
 from labkit.client.diagnosis.model import Destination
 from labkit.client.diagnosis.practice import concerns_drill, is_advice_paused, names_drill
 from labkit.client.diagnosis.traffic import container_traffic, traffic_findings
 from labkit.client.diagnosis.verdict import ATTEMPT
 from labkit.client.targets.selection import DEFAULT_NODE
-from labkit.commands.advice.evidence import EngineEvidence
 
 _DESTINATIONS_MAX = 4
 

@@ -13,17 +13,17 @@ from shlex import join, quote
 from labkit.base.types import Json
 from labkit.client.diagnosis.collect import Facts
 from labkit.client.diagnosis.docker_facts import Container
+from labkit.client.diagnosis.endings import describe_code, ending_of
+from labkit.client.diagnosis.engine_evidence import EngineEvidence
 from labkit.client.diagnosis.findings import unix_time
 from labkit.client.diagnosis.mounts import container_filesystem, path_errors
 from labkit.client.diagnosis.practice import names_drill
+from labkit.client.diagnosis.processes import SHELLS, Process, explain_failure
 from labkit.commands.advice.connections import explain_attempts, explain_connection
-from labkit.commands.advice.endings import describe_code, ending_of
-from labkit.commands.advice.evidence import EngineEvidence
-from labkit.commands.advice.processes import SHELLS, Process, explain_failure
-from labkit.commands.advice.stale_images import explain_stale_container
-from labkit.commands.advice.stale_settings import ComposeFiles, changed_env_files
 from labkit.commands.advice.typed_line import TypedLine, closest
 from labkit.commands.compose.labels import CONFIG_HASH, SERVICE
+from labkit.commands.explain.stale_images import explain_stale_container
+from labkit.commands.explain.stale_settings import ComposeFiles, changed_env_files
 
 _AT_ONCE_S = 5.0
 _RECENT_S = 60.0

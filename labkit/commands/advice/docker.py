@@ -12,8 +12,11 @@ from shlex import join, quote
 from typing import TYPE_CHECKING
 
 from labkit.base.output.sanitize import strip_ansi
+from labkit.client.diagnosis.endings import explain_signalled_run, explain_slow_stop
+from labkit.client.diagnosis.engine_evidence import EngineEvidence
+from labkit.client.diagnosis.patterns import first_match
 from labkit.client.diagnosis.practice import is_advice_paused, is_in_incident
-from labkit.commands.advice import RuleGuard
+from labkit.client.diagnosis.processes import Process, explain_failure, missing_program
 from labkit.commands.advice.builds import explain_build, read_build, remark_on_dockerfile
 from labkit.commands.advice.compose import (
     advise_on_compose,
@@ -32,12 +35,7 @@ from labkit.commands.advice.containers import (
     planned_container,
     watch_start,
 )
-from labkit.commands.advice.endings import explain_signalled_run, explain_slow_stop
-from labkit.commands.advice.evidence import EngineEvidence
-from labkit.commands.advice.messages import first_match
-from labkit.commands.advice.processes import Process, explain_failure, missing_program
 from labkit.commands.advice.remarks import remark
-from labkit.commands.advice.stale_images import explain_stale_image
 from labkit.commands.advice.swarm import (
     advise_on_swarm,
     explain_ignored_env_file,
@@ -55,6 +53,8 @@ from labkit.commands.advice.typed_line import (
 from labkit.commands.compose.labels import SERVICE
 from labkit.commands.docker import COMMANDS
 from labkit.commands.docker.connection import config_override, select_client
+from labkit.commands.explain import RuleGuard
+from labkit.commands.explain.stale_images import explain_stale_image
 from labkit.commands.grammar.flags import FlagError, parse_flags
 
 if TYPE_CHECKING:

@@ -5,10 +5,10 @@ from __future__ import annotations
 import os
 import re
 
+from labkit.client.diagnosis.engine_evidence import EngineEvidence, networks_of
 from labkit.client.diagnosis.mentions import in_command
 from labkit.client.diagnosis.practice import is_in_incident
 from labkit.commands.advice.connections import explain_from_machine
-from labkit.commands.advice.evidence import EngineEvidence, networks_of
 from labkit.records.exam_journal import running_exam
 
 _CONNECTS = re.compile(r"\s*(?:sudo +)?(curl|wget|ping|nc|telnet|redis-cli|psql|mysql)\s")

@@ -11,15 +11,15 @@ from shlex import quote
 
 from labkit.base.types import Json
 from labkit.client import Client
+from labkit.client.diagnosis.endings import describe_code, ending_of, failed_health_check
+from labkit.client.diagnosis.engine_evidence import EngineEvidence
 from labkit.client.diagnosis.findings import quoted
+from labkit.client.diagnosis.patterns import first_match
 from labkit.client.diagnosis.practice import names_drill
+from labkit.client.diagnosis.processes import Process, explain_failure
 from labkit.client.node_contexts import node_address, node_contexts
 from labkit.commands.advice.builds import read_start
 from labkit.commands.advice.containers import explain_exit
-from labkit.commands.advice.endings import describe_code, ending_of, failed_health_check
-from labkit.commands.advice.evidence import EngineEvidence
-from labkit.commands.advice.messages import first_match
-from labkit.commands.advice.processes import Process, explain_failure
 from labkit.commands.advice.typed_line import TypedLine, closest
 from labkit.commands.docker.swarm.routing import managers_elsewhere
 

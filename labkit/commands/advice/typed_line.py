@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from difflib import get_close_matches
 from itertools import takewhile
 from pathlib import Path
 
+from labkit.client.diagnosis.patterns import closest as closest
 from labkit.commands.grammar.flags import Flag, FlagError, FlagHelp, Flags, parse_flags
 from labkit.commands.grammar.tree import Command, Tree
 
@@ -55,16 +55,6 @@ def read_line(
     except (FlagError, FlagHelp):
         flags, operands = Flags(), []
     return TypedLine(tree, text, path, command, args, flags, operands, options)
-
-
-def closest(name: str, candidates: Iterable[str]) -> str | None:
-    """Return the candidate of which `name` is probably a misspelling."""
-    by_folded = {candidate.lower(): candidate for candidate in candidates if candidate != name}
-    name = name.lower()
-    transposed = (folded for folded in by_folded if sorted(folded) == sorted(name))
-    cutoff = 0.78 if len(name) > 4 else 0.75  # one wrong letter of four
-    matches = [*get_close_matches(name, by_folded, n=1, cutoff=cutoff), *transposed]
-    return by_folded[matches[0]] if matches else None
 
 
 def explain_missing_file(name: str) -> str:

@@ -10,7 +10,10 @@ from shlex import join, quote
 from labkit.base.dockerapi.compose_labels import parse_dependencies
 from labkit.client.diagnosis.docker_connection import walk_from_container
 from labkit.client.diagnosis.docker_facts import SWARM_SERVICE, Container, Engines, docker_command
+from labkit.client.diagnosis.docker_messages import advise
 from labkit.client.diagnosis.docker_ports import reach_binding
+from labkit.client.diagnosis.endings import describe_code, health_check_output
+from labkit.client.diagnosis.engine_evidence import RULE_CHARACTERS, RULE_LINES
 from labkit.client.diagnosis.findings import (
     Finding,
     Section,
@@ -33,6 +36,7 @@ from labkit.client.diagnosis.model import (
     listed,
 )
 from labkit.client.diagnosis.mounts import container_filesystem, path_errors, paths_to_read
+from labkit.client.diagnosis.processes import Process, explain_failure
 from labkit.client.diagnosis.traffic import (
     CURRENT_S,
     DESTINATIONS_MAX,
@@ -43,14 +47,7 @@ from labkit.client.diagnosis.traffic import (
     untried_findings,
 )
 from labkit.client.targets.selection import DEFAULT_NODE
-from labkit.commands.advice import OUTPUT_CHARACTERS_MAX
 from labkit.commands.advice.containers import describe_exit, explain_exit
-from labkit.commands.advice.endings import describe_code, health_check_output
-from labkit.commands.advice.evidence import RULE_LINES
-from labkit.commands.advice.messages import advise
-from labkit.commands.advice.processes import Process, explain_failure
-from labkit.commands.advice.stale_images import explain_stale_container
-from labkit.commands.advice.stale_settings import changed_env_files
 from labkit.commands.compose import labels
 from labkit.commands.explain.context import DELETED, Context
 from labkit.commands.explain.exhaustion import exhaustion
@@ -63,6 +60,8 @@ from labkit.commands.explain.programs import (
     rebuilt_image,
 )
 from labkit.commands.explain.slips import likely_slips
+from labkit.commands.explain.stale_images import explain_stale_container
+from labkit.commands.explain.stale_settings import changed_env_files
 from labkit.commands.explain.throttling import throttling
 
 _SHIM_DIED = "shim died"
@@ -140,7 +139,7 @@ class _Examination:
         error = self._state.get("Error")
         self._start_error = "" if error == _SHIM_DIED else error
         long_log = self._start_error or self._engine.log_lines(container.id, LINES_READ)
-        self._log = last_lines(long_log, RULE_LINES)[-OUTPUT_CHARACTERS_MAX:]
+        self._log = last_lines(long_log, RULE_LINES)[-RULE_CHARACTERS:]
         self._errors = path_errors(self._log, container.config.get("WorkingDir") or "")
         self._files = context.facts.files(container, paths_to_read(container, self._errors))
         # The values of mounted secrets are not read, so they could not be masked.

@@ -9,10 +9,10 @@ from functools import partial
 from labkit.base.types import Json
 from labkit.client.diagnosis.collect import Facts
 from labkit.client.diagnosis.docker_facts import Container
-from labkit.commands.advice.endings import ending_of
-from labkit.commands.advice.evidence import EngineEvidence
-from labkit.commands.advice.stale_settings import ComposeFiles
+from labkit.client.diagnosis.endings import ending_of
+from labkit.client.diagnosis.engine_evidence import EngineEvidence
 from labkit.commands.compose.labels import CONFIG_FILES, PROJECT
+from labkit.commands.explain.stale_settings import ComposeFiles
 
 ADDED, DELETED = 1, 2
 """Two kinds of change in a container's writable layer, as the Engine API numbers them."""

@@ -12,8 +12,8 @@ from labkit.client.diagnosis.model import listed
 from labkit.client.diagnosis.mounts import Filesystem, PathError
 from labkit.client.diagnosis.traffic import Traffic
 from labkit.client.targets.selection import DEFAULT_NODE
-from labkit.commands.advice.stale_images import explain_stale_image
 from labkit.commands.explain.context import ADDED, Context
+from labkit.commands.explain.stale_images import explain_stale_image
 
 _REWRITTEN = re.compile(r"/(tmp|run|etc|dev|var(?!/www))\b|.*(/\.|\.(pyc|log|pid|lock)$)")
 """The paths of an image that programs and their entrypoints change as a matter of course."""

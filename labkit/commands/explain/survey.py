@@ -13,12 +13,12 @@ from labkit.base.errors import LabkitError, NotFound
 from labkit.client.diagnosis.collect import Facts
 from labkit.client.diagnosis.diagnose import diagnose
 from labkit.client.diagnosis.docker_facts import Container
-from labkit.client.diagnosis.findings import Finding, Report, Section, conceal, mask_secrets
+from labkit.client.diagnosis.findings import Finding, Report, Section, Subject, concealed
 from labkit.client.diagnosis.health import Difference, container_differences, service_differences
 from labkit.client.diagnosis.load_results import with_last_load
 from labkit.client.diagnosis.model import BROWSER, Destination, listed
 from labkit.client.diagnosis.traffic import Traffic, container_traffic, pod_traffic
-from labkit.commands.advice import NO_EVIDENCE, RuleGuard
+from labkit.commands.explain import NO_EVIDENCE, RuleGuard
 from labkit.commands.explain.containers import (
     compare_project,
     examine_container,
@@ -89,6 +89,14 @@ def explain_connection(source: str, to: Destination, namespace: str = "") -> Rep
     return report
 
 
+def examine_alone(context: Context, subject: Subject) -> list[Finding]:
+    """Return the findings on an object, without visiting those that it depends on."""
+    keys = find_keys(context.facts, f"{subject.kind.lower()}/{subject.name}", subject.namespace)
+    report = Report(subject.name)
+    _Survey(context, report, follows_needs=False).run(keys)
+    return report.findings
+
+
 class _Examination(NamedTuple):
     """The two independent looks at an object: the rules, and the comparison of its state."""
 
@@ -115,7 +123,8 @@ def _add_differences(
 
 
 class _Survey:
-    def __init__(self, context: Context, report: Report) -> None:
+    def __init__(self, context: Context, report: Report, *, follows_needs: bool = True) -> None:
+        self._follows_needs = follows_needs
         self._context, self._facts, self._report = context, context.facts, report
         self._visited: set[str] = set()
         self._skipped: set[str] = set()
@@ -153,7 +162,7 @@ class _Survey:
         section = self._attempt(examination.title, examination.look_for_causes)
         section = section or Section(examination.title)
         differences = self._attempt(examination.title, lambda: list(examination.compare()))
-        for need in section.needs:
+        for need in section.needs if self._follows_needs else ():
             self._visit(need)
         has_faulty_need = not self._faulty.isdisjoint(section.needs)
         _add_differences(section, differences or (), has_faulty_need=has_faulty_need)
@@ -271,6 +280,4 @@ class _Survey:
             for finding in findings:
                 if finding.text not in hop_texts and finding not in shown:
                     shown.add(finding)
-                    text = conceal(finding.text, secrets)
-                    output = tuple(mask_secrets(line, secrets) for line in finding.output)
-                    section.findings.append(finding._replace(text=text, output=output))
+                    section.findings.append(concealed(finding, secrets))

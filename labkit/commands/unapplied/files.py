@@ -13,15 +13,15 @@ from pathlib import Path
 
 from labkit.client import Client
 from labkit.client.diagnosis.docker_facts import Container
+from labkit.client.diagnosis.engine_evidence import EngineEvidence
 from labkit.client.diagnosis.findings import Finding, Section, unix_time
 from labkit.client.diagnosis.model import listed
 from labkit.client.diagnosis.practice import is_advice_paused, names_drill
 from labkit.client.targets.selection import DEFAULT_NODE, selected_cluster
-from labkit.commands.advice import NO_EVIDENCE, RuleGuard
-from labkit.commands.advice.evidence import EngineEvidence
-from labkit.commands.advice.stale_images import changed_since_build
-from labkit.commands.advice.stale_settings import ComposeFiles
 from labkit.commands.compose import labels
+from labkit.commands.explain import NO_EVIDENCE, RuleGuard
+from labkit.commands.explain.stale_images import changed_since_build
+from labkit.commands.explain.stale_settings import ComposeFiles
 from labkit.commands.unapplied.manifests import Manifests, changed_at
 
 

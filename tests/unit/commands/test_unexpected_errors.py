@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from labkit import cli
-from labkit.commands.advice import RuleGuard
+from labkit.commands.explain import RuleGuard
 from labkit.jupyter.magics.line import NotebookKernel
 from labkit.jupyter.magics.session import KernelSession
 

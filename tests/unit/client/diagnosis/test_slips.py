@@ -4,7 +4,7 @@ import pytest
 
 from labkit.client.diagnosis.kube_slips import ingress_rewrites, route_rewrites
 from labkit.client.diagnosis.mounts import path_errors
-from labkit.commands.advice.processes import Process, explain_failure
+from labkit.client.diagnosis.processes import Process, explain_failure
 from labkit.commands.explain.slips import paths_in
 
 

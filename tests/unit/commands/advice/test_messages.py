@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from labkit.commands.advice.messages import ADVICE, advise
+from labkit.client.diagnosis.docker_messages import ADVICE, advise
 from labkit.commands.advice.remarks import split_folder
 
 NAMES = {

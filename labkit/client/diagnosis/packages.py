@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import re
-
-from labkit.commands.advice import RuleGuard
+from collections.abc import Callable, Sequence
 
 _MISSING = {
     "pip": r"No matching distribution found for (?!\S+\.txt)(\S+)",
@@ -14,22 +13,16 @@ _MISSING = {
 }
 
 
-def explain_offline_package(output: str) -> str | None:
+def explain_offline_package(
+    output: str, offline_managers: Callable[[], Sequence[str]]
+) -> str | None:
     """Return that the lab is offline, if that is why a package is missing. Otherwise None."""
     for manager, pattern in _MISSING.items():
         missing = re.search(pattern, output)
-        if missing and manager in _offline_managers():
+        if missing and manager in offline_managers():
             return (
                 f"the lab’s package mirror is offline for {manager}, and its cache lacks "
                 f"{''.join(missing.groups(''))}. If that name is right, try again with a network; "
                 "`labkit doctor` tests the connection"
             )
     return None
-
-
-def _offline_managers() -> list[str]:
-    from labkit.client.diagnosis.collect import Facts
-
-    with RuleGuard(), Facts() as facts:
-        return facts.offline_managers()
-    return []

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from labkit.base.dockerapi.build_sources import FILES_MAX, list_changes
 from labkit.base.types import Json
-from labkit.commands.advice.evidence import EngineEvidence
+from labkit.client.diagnosis.engine_evidence import EngineEvidence
 from labkit.commands.compose.labels import CONFIG_HASH
 
 _BYTES_MAX = 16 << 20

@@ -3,7 +3,7 @@
 import pytest
 
 from labkit.client.diagnosis.docker_facts import Container
-from labkit.commands.advice.stale_settings import changed_env_files
+from labkit.commands.explain.stale_settings import changed_env_files
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from labkit.commands.advice.processes import Process, explain_failure
+from labkit.client.diagnosis.processes import Process, explain_failure
 
 
 @pytest.mark.parametrize(
