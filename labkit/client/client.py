@@ -1,6 +1,6 @@
 """The clients of the Docker Engine API and of labkit's own API.
 
-While the process acts for a chapter, an exercise or a drill, they apply the ownership rule
+While their selection acts for a chapter, an exercise or a drill, they apply the ownership rule
 (`labkit.client.ownership`). The requests themselves are in `engine_api`.
 """
 
@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from labkit.client.actor import Actor
 from labkit.client.engine_api import EngineApi, LabApi
 from labkit.client.errors import error_from
-from labkit.client.ownership.actor import Actor, current
 from labkit.client.ownership.history import note_engine_request
 from labkit.client.streams import HijackedStream, Response, StreamResponse
 
@@ -28,6 +28,7 @@ _Send = Callable[..., Response]
 class Client(EngineApi):
     """A client of the Docker Engine API at one address.
 
+    `selection` says which lab it belongs to, and whom it acts for; commands read it from here.
     `address` is `unix:///path`, `tcp://host:port`, `http(s)://host:port` or `ssh://user@host`; None
     means the lab's own engine. `tls` is an `ssl.SSLContext` for tcp. Idle connections are kept and
     reused; a client may be shared by threads and survives a fork.
@@ -52,7 +53,7 @@ class Client(EngineApi):
         send = partial(
             super().request, method, path, body=body, headers=headers, timeout_s=timeout_s
         )
-        actor = None if method in _READS else current()
+        actor = None if method in _READS else self.selection.actor
         if actor is None:
             response = send(query=query, json=json, check=check)
             if response.status < 300:
@@ -99,7 +100,7 @@ class Client(EngineApi):
         return stream
 
     def _note(self, method: str, path: str, query: _Query, body: Any) -> None:
-        if method not in _READS and current() is None:
+        if method not in _READS and self.selection.actor is None:
             note_engine_request(self.address, method, path, query, body)
 
     def _guarded(
@@ -128,7 +129,7 @@ class Client(EngineApi):
 
         Raises ApiError if the ownership rule forbids the request.
         """
-        actor = None if method in _READS or isinstance(self, LabClient) else current()
+        actor = None if method in _READS or isinstance(self, LabClient) else self.selection.actor
         if actor is None:
             return query, body, None
         from labkit.client.chapter_scope import Request

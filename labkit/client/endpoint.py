@@ -6,16 +6,17 @@ Docker's configuration directory (`~/.docker`, or DOCKER_CONFIG) stores contexts
 
 from __future__ import annotations
 
-import hashlib
 import json
 import os
 import sys
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.files.text_files import read_bytes, read_settings
+from labkit.base.lab.paths import LabPaths
 from labkit.client.node_contexts import (
     NODE_MARK,
     lesson_context,
@@ -28,10 +29,7 @@ if TYPE_CHECKING:
     import ssl
 
 
-IMPLICIT_HOST_VARIABLE = "LABKIT_IMPLICIT_HOST"
-"""Repeats a DOCKER_HOST that a notebook set for other programs: the user did not choose it."""
-LAB_ENGINE_VARIABLE = "LABKIT_DEFAULTS_TO_LAB"
-"""Set in a lesson, whose current context is kept in its lab instead of Docker's configuration."""
+IMPLICIT_HOST_VARIABLE = "LABKIT_IMPLICIT_HOST"  # AMBIENT
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,94 +93,108 @@ class Endpoint:
         return path if path and path.exists() else None
 
 
-def certificate_dir() -> Path:
-    """Return the default directory of ca.pem, cert.pem and key.pem."""
-    return Path(os.environ.get("DOCKER_CERT_PATH") or docker_config_dir())
+@dataclass(frozen=True, slots=True)
+class EngineSettings:
+    """The settings that lead a Docker client to its engine. They are part of a `Selection`."""
 
+    variables: Mapping[str, str] = field(default_factory=dict, hash=False)
+    """DOCKER_HOST, DOCKER_CONFIG and the like, as far as the user has set them."""
+    defaults_to_lab: bool = False
+    """True in a lesson, whose current context is kept in its lab, not in Docker's configuration."""
 
-def docker_config_dir() -> Path:
-    """Return the Docker CLI's configuration directory."""
-    return Path(os.environ.get("DOCKER_CONFIG") or os.path.expanduser("~/.docker"))
+    @property
+    def host(self) -> str:
+        """The DOCKER_HOST that the user has set, or ""."""
+        return self.variables.get("DOCKER_HOST", "")
 
+    @property
+    def context(self) -> str:
+        """The DOCKER_CONTEXT that the user has set, or ""."""
+        return self.variables.get("DOCKER_CONTEXT", "")
 
-def load_config() -> dict[str, Any]:
-    """Return the Docker CLI's config.json, or an empty dict if it is missing or invalid."""
-    try:
-        return read_config()
-    except CommandError:
-        return {}
+    @property
+    def config_dir(self) -> Path:
+        """The Docker CLI's configuration directory."""
+        return Path(self.variables.get("DOCKER_CONFIG") or os.path.expanduser("~/.docker"))
 
+    @property
+    def certificate_dir(self) -> Path:
+        """The default directory of ca.pem, cert.pem and key.pem."""
+        return Path(self.variables.get("DOCKER_CERT_PATH") or self.config_dir)
 
-def read_config() -> dict[str, Any]:
-    """Return config.json for a caller that will rewrite it; empty if missing or blank.
-
-    Raises CommandError if the file cannot be read, because rewriting would lose its content.
-    """
-    path = docker_config_dir() / "config.json"
-    try:
-        return read_settings(read_bytes(path), str(path))
-    except FileNotFoundError:
-        return {}
-    except (OSError, InvalidParameter) as error:
-        raise CommandError(
-            f"cannot read Docker's configuration: {error}", hint="fix the file or move it elsewhere"
-        ) from None
-
-
-def read_contexts() -> dict[str, dict[str, Any]]:
-    """Return the metadata of all stored Docker contexts, by name."""
-    contexts: dict[str, dict[str, Any]] = {}
-    directory = docker_config_dir() / "contexts" / "meta"
-    if not os.path.isdir(directory):  # or closed: `sudo docker` can leave a ~/.docker of root's
-        return contexts
-    for file in sorted(directory.glob("*/meta.json")):
-        if file.with_name(NODE_MARK).exists():
-            continue  # its node may be gone
+    def load_config(self) -> dict[str, Any]:
+        """Return the Docker CLI's config.json, or an empty dict if it is missing or invalid."""
         try:
-            meta = json.loads(file.read_text())
-            contexts[meta["Name"]] = meta
-        except (OSError, ValueError, KeyError, TypeError):
-            continue  # a corrupt context is treated as missing
-    return contexts
+            return self.read_config()
+        except CommandError:
+            return {}
 
+    def read_config(self) -> dict[str, Any]:
+        """Return config.json for a caller that will rewrite it; empty if missing or blank.
 
-def chosen_host() -> str:
-    """Return the DOCKER_HOST that the user has set, or ""."""
-    host = os.environ.get("DOCKER_HOST", "")
-    return "" if host == os.environ.get(IMPLICIT_HOST_VARIABLE) else host
+        Raises CommandError if the file cannot be read, because rewriting would lose its content.
+        """
+        path = self.config_dir / "config.json"
+        try:
+            return read_settings(read_bytes(path), str(path))
+        except FileNotFoundError:
+            return {}
+        except (OSError, InvalidParameter) as error:
+            raise CommandError(
+                f"cannot read Docker's configuration: {error}",
+                hint="fix the file or move it elsewhere",
+            ) from None
 
+    def read_contexts(self) -> dict[str, dict[str, Any]]:
+        """Return the metadata of all stored Docker contexts, by name."""
+        contexts: dict[str, dict[str, Any]] = {}
+        directory = self.config_dir / "contexts" / "meta"
+        if not os.path.isdir(directory):  # or closed: `sudo docker` can leave a ~/.docker of root's
+            return contexts
+        for file in sorted(directory.glob("*/meta.json")):
+            if file.with_name(NODE_MARK).exists():
+                continue  # its node may be gone
+            try:
+                meta = json.loads(file.read_text())
+                contexts[meta["Name"]] = meta
+            except (OSError, ValueError, KeyError, TypeError):
+                continue  # a corrupt context is treated as missing
+        return contexts
 
-def defaults_to_lab() -> bool:
-    """Return whether a lesson has set aside the engine of the shell and the home."""
-    return bool(os.environ.get(LAB_ENGINE_VARIABLE))
+    def current_context(self, paths: LabPaths) -> str:
+        """Return the name of the context that a variable or `docker context use` selects."""
+        if self.host:
+            return "default"
+        name = self.context or selected_node(paths)
+        if self.defaults_to_lab:
+            return name or lesson_context(paths) or "default"
+        return str(name or self.load_config().get("currentContext") or "default")
 
+    def resolve(self, paths: LabPaths, *, host: str | None, context: str | None) -> Endpoint | None:
+        """Return the endpoint that the arguments and settings select, or None for the lab's own.
 
-def current_context() -> str:
-    """Return the name of the context that the environment or `docker context use` selects."""
-    if chosen_host():
-        return "default"
-    name = os.environ.get("DOCKER_CONTEXT") or selected_node()
-    if defaults_to_lab():
-        return name or lesson_context() or "default"
-    return str(name or load_config().get("currentContext") or "default")
+        Raises CommandError for a context that does not exist.
+        """
+        if host is None and context is None:
+            host = self.host
+        if host:
+            return self._from_host(host)
+        name = context or self.current_context(paths)
+        if name == "default":
+            return self._from_host(self.host) if self.host and context else _default_engine()
+        is_node = name in node_contexts(paths)
+        if is_node and (self.defaults_to_lab or name not in self.read_contexts()):
+            return Endpoint(node_address(name, paths), name)
+        return _from_context(self.config_dir / "contexts", name)
 
-
-def resolve(*, host: str | None = None, context: str | None = None) -> Endpoint | None:
-    """Return the endpoint that the arguments and environment select, or None for the lab's own.
-
-    Raises CommandError for a context that does not exist.
-    """
-    environment_host = chosen_host()
-    if host is None and context is None and environment_host:
-        host = environment_host
-    if host:
-        return _from_host(host)
-    name = context or current_context()
-    if name == "default":
-        return _from_host(environment_host) if environment_host and context else _default_engine()
-    if name in node_contexts() and (defaults_to_lab() or name not in read_contexts()):
-        return Endpoint(node_address(name), name)
-    return _from_context(name)
+    def _from_host(self, host: str) -> Endpoint:
+        if "://" not in host:
+            host = f"tcp://{host}"
+        verify = "DOCKER_TLS_VERIFY" in self.variables
+        secure = verify or "DOCKER_TLS" in self.variables
+        if not secure or host.startswith(("unix://", "ssh://")):
+            return Endpoint(host)
+        return Endpoint(host, certificates=self.certificate_dir, verify=verify)
 
 
 def _default_engine() -> Endpoint | None:
@@ -194,19 +206,10 @@ def _default_engine() -> Endpoint | None:
     return None
 
 
-def _from_host(host: str) -> Endpoint:
-    if "://" not in host:
-        host = f"tcp://{host}"
-    verify = bool(os.environ.get("DOCKER_TLS_VERIFY"))
-    secure = verify or bool(os.environ.get("DOCKER_TLS"))
-    if not secure or host.startswith(("unix://", "ssh://")):
-        return Endpoint(host)
-    return Endpoint(host, certificates=certificate_dir(), verify=verify)
+def _from_context(contexts_dir: Path, name: str) -> Endpoint:
+    import hashlib  # loads OpenSSL, which most commands do not need
 
-
-def _from_context(name: str) -> Endpoint:
     key = hashlib.sha256(name.encode()).hexdigest()
-    contexts_dir = docker_config_dir() / "contexts"
     try:
         meta = json.loads((contexts_dir / "meta" / key / "meta.json").read_text())
         docker = meta["Endpoints"]["docker"]
@@ -222,3 +225,47 @@ def _from_context(name: str) -> Endpoint:
     verify = not docker.get("SkipTLSVerify", False)
     uses_tls = (certificates.is_dir() or not verify) and not str(host).startswith(("unix", "ssh"))
     return Endpoint(str(host), name, certificates if uses_tls else None, verify)
+
+
+# AMBIENT: everything below goes once its callers have a Selection.
+def _ambient() -> tuple[EngineSettings, LabPaths]:
+    from labkit.client.selection import Selection
+
+    selection = Selection.from_environment()
+    return selection.engine, selection.paths
+
+
+def certificate_dir() -> Path:
+    return _ambient()[0].certificate_dir
+
+
+def docker_config_dir() -> Path:
+    return _ambient()[0].config_dir
+
+
+def load_config() -> dict[str, Any]:
+    return _ambient()[0].load_config()
+
+
+def read_config() -> dict[str, Any]:
+    return _ambient()[0].read_config()
+
+
+def read_contexts() -> dict[str, dict[str, Any]]:
+    return _ambient()[0].read_contexts()
+
+
+def chosen_host() -> str:
+    return _ambient()[0].host
+
+
+def defaults_to_lab() -> bool:
+    return _ambient()[0].defaults_to_lab
+
+
+def current_context() -> str:
+    return _ambient()[0].current_context(_ambient()[1])
+
+
+def resolve(*, host: str | None = None, context: str | None = None) -> Endpoint | None:
+    return _ambient()[0].resolve(_ambient()[1], host=host, context=context)

@@ -20,11 +20,11 @@ from urllib.parse import quote
 
 from labkit.base.dockerapi.firewall_routes import needs_firewall
 from labkit.base.errors import Unavailable
-from labkit.base.lab.paths import LabPaths
 from labkit.base.version import DOCKER_API_VERSION, DOCKER_API_VERSION_MIN
 from labkit.client.connection_pool import ConnectionPool
 from labkit.client.encoding import encode_body, encode_query, escape_path, is_stream
 from labkit.client.errors import ConnectFailed, error_from
+from labkit.client.selection import Selection
 from labkit.client.streams import HijackedStream, Response, StreamResponse
 
 if TYPE_CHECKING:
@@ -41,13 +41,16 @@ class EngineApi:
 
     def __init__(
         self,
+        selection: Selection | str | None = None,
         address: str | None = None,
         *,
         tls: ssl.SSLContext | None = None,
         timeout_s: float | None = None,
         name: str = "",
     ) -> None:
-        self.address = address or f"unix://{LabPaths.from_environment().docker_socket}"
+        self._selection = selection if isinstance(selection, Selection) else None  # AMBIENT
+        address = selection if isinstance(selection, str) else address  # AMBIENT
+        self.address = address or f"unix://{self.selection.paths.docker_socket}"
         self.context_name = name
         self.is_default = not address
         """True if no engine was chosen, so that Swarm's commands may go to a manager."""
@@ -58,9 +61,13 @@ class EngineApi:
         self.wake: Callable[[], object] | None = None
 
     @property
+    def selection(self) -> Selection:
+        return self._selection or Selection.from_environment()
+
+    @property
     def is_local_lab(self) -> bool:
         """Return whether this is the lab's own engine, which may be started on demand."""
-        return self.address == f"unix://{LabPaths.from_environment().docker_socket}"
+        return self.address == f"unix://{self.selection.paths.docker_socket}"
 
     @property
     def lab_node(self) -> str:
@@ -68,24 +75,35 @@ class EngineApi:
         scheme, _, path = self.address.partition("://")
         if scheme != "unix":
             return ""
-        paths, resolved = LabPaths.from_environment(), Path(path).resolve()
+        paths, resolved = self.selection.paths, Path(path).resolve()
         if resolved.parent.parent == (paths.run / "nodes").resolve():
             return resolved.parent.name
         return "default" if resolved == paths.docker_socket.resolve() else ""
 
     @classmethod
-    def from_environment(cls, *, host: str | None = None, context: str | None = None) -> Self:
-        """Return a client for the configured engine, by default the lab's own.
+    def selected(
+        cls, selection: Selection, *, host: str | None = None, context: str | None = None
+    ) -> Self:
+        """Return a client for the selected engine, by default the lab's own.
 
         The order of precedence is `host`, `context`, DOCKER_HOST, DOCKER_CONTEXT, then the current
         context in Docker's configuration.
         """
-        from labkit.client.endpoint import resolve
-
-        endpoint = resolve(host=host, context=context)
+        endpoint = selection.endpoint(host=host, context=context)
         if endpoint is None:
-            return cls()
-        return cls(endpoint.address, tls=endpoint.tls_context(), name=endpoint.context)
+            return cls(selection, None)
+        return cls(selection, endpoint.address, tls=endpoint.tls_context(), name=endpoint.context)
+
+    @classmethod
+    def of_lab(cls, selection: Selection, *, timeout_s: float | None = None) -> Self:
+        """Return a client for the lab host's engine, whichever engine is selected."""
+        return cls(selection, f"unix://{selection.paths.docker_socket}", timeout_s=timeout_s)
+
+    @classmethod
+    def from_environment(cls, *, host: str | None = None, context: str | None = None) -> Self:
+        client = cls.selected(Selection.from_environment(), host=host, context=context)
+        client._selection = None
+        return client
 
     # -- connections ---------------------------------------------------------------------
 
@@ -125,7 +143,7 @@ class EngineApi:
         return _version_key(self.api_version) < _version_key(version)
 
     def _negotiate(self) -> str:
-        forced = os.environ.get("DOCKER_API_VERSION")
+        forced = self.selection.engine.variables.get("DOCKER_API_VERSION")
         if forced:
             return forced.removeprefix("v")
         headers = self.ping()
@@ -368,7 +386,7 @@ class EngineApi:
                 f"error during connect: ssh to {self.address} failed: {ssh_error}",
                 hint="`ssh HOST docker version` must work without a prompt",
             )
-        paths = LabPaths.from_environment()
+        paths = self.selection.paths
         hint = None
         if getattr(error, "library", None) == "SSL":  # TLS 1.3 rejects after the handshake
             hint = "check --tlscert and --tlskey, or cert.pem and key.pem in DOCKER_CERT_PATH"
@@ -399,11 +417,18 @@ class LabApi(EngineApi):
     """The lab's own API, `/v1/...` on labkit.sock."""
 
     def __init__(
-        self, address: str | None = None, *, timeout_s: float | None = _LAB_TIMEOUT_S
+        self,
+        selection: Selection | str | None = None,
+        address: str | None = None,
+        *,
+        timeout_s: float | None = _LAB_TIMEOUT_S,
     ) -> None:
-        super().__init__(
-            address or f"unix://{LabPaths.from_environment().lab_socket}", timeout_s=timeout_s
-        )
+        if not isinstance(selection, Selection):  # AMBIENT
+            address = selection or f"unix://{Selection.from_environment().paths.lab_socket}"
+            super().__init__(address, timeout_s=timeout_s)
+            return
+        address = address or f"unix://{selection.paths.lab_socket}"
+        super().__init__(selection, address, timeout_s=timeout_s)
 
     def _timeout_for(self, method: str, target: str) -> float | None:
         # The daemon limits these waits itself. A client that gave up first would hide the daemon's

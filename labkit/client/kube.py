@@ -3,19 +3,36 @@
 from __future__ import annotations
 
 import http.client
+from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from labkit.client.kube_api import KubeApi, Query
-from labkit.client.ownership.actor import current
+from labkit.client.kube_api import DEFAULT_TIMEOUT_S, KubeApi, Query
+from labkit.client.kubeconfig import KubeContext
 from labkit.client.ownership.history import note_kube_request
+from labkit.client.selection import Selection
 
 if TYPE_CHECKING:
     from labkit.client.websocket import WebSocket
 
 
 class KubeClient(KubeApi):
-    """A client for one cluster with one user's credentials."""
+    """A client for one cluster with one user's credentials, which acts for a `selection`."""
+
+    def __init__(
+        self,
+        context: KubeContext,
+        headers: Mapping[str, str | tuple[str, ...]] | None = None,
+        patience_s: float = DEFAULT_TIMEOUT_S,
+        *,
+        selection: Selection | None = None,
+    ) -> None:
+        super().__init__(context, headers, patience_s)
+        self._selection = selection
+
+    @property
+    def selection(self) -> Selection:
+        return self._selection or Selection.from_environment()
 
     def request(
         self,
@@ -29,7 +46,7 @@ class KubeClient(KubeApi):
     ) -> tuple[Any, http.client.HTTPMessage]:
         """Send a request and return the decoded response and its headers. Raises KubeError."""
         send = partial(super().request, method, path, query, body, content=content, accept=accept)
-        actor = None if method == "GET" else current()
+        actor = None if method == "GET" else self.selection.actor
         if actor is None:
             response = send()
             if method != "GET":
@@ -42,6 +59,6 @@ class KubeClient(KubeApi):
     def socket(self, path: str, query: Query, protocols: tuple[str, ...]) -> WebSocket:
         """Open a WebSocket to a path. Raises KubeError."""
         connection = super().socket(path, query, protocols)
-        if path.endswith("/exec") and current() is None:
+        if path.endswith("/exec") and self.selection.actor is None:
             note_kube_request("POST", path, query, None)
         return connection

@@ -7,7 +7,7 @@ import contextlib
 import os
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, urlsplit
@@ -16,6 +16,7 @@ from labkit.base.errors import CommandError
 from labkit.base.files.shapes import shape_error
 from labkit.base.files.text_files import decode, describe_yaml_error, read_bytes, read_text
 from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 
 if TYPE_CHECKING:
     import ssl
@@ -23,8 +24,6 @@ if TYPE_CHECKING:
     from labkit.client.exec_credential import ExecPlugin
 
 
-IMPLICIT_KUBECONFIG_VARIABLE = "LABKIT_IMPLICIT_KUBECONFIG"
-"""Repeats a KUBECONFIG that a lesson set for other programs: the user did not choose it."""
 SECTIONS = ("clusters", "contexts", "users")
 _FILE_NAME_MAX = 64
 _CLUSTER_SHAPE = {
@@ -188,21 +187,23 @@ def _pipe_path(content: bytes) -> Iterator[str]:
 
 def chosen_kubeconfig() -> str:
     """Return the KUBECONFIG that the user has set, or ""."""
-    files = os.environ.get("KUBECONFIG", "")
-    return "" if files == os.environ.get(IMPLICIT_KUBECONFIG_VARIABLE) else files
+    return Selection.from_environment().kubeconfig  # AMBIENT
 
 
-def config_files(paths: LabPaths, explicit: str = "", context: str = "") -> list[Path]:
+def config_files(
+    selection: Selection | LabPaths, explicit: str = "", context: str = ""
+) -> list[Path]:
     """Return the kubeconfig files to read: `explicit`, KUBECONFIG, or the lab's own.
 
     When `context` is given, the default also includes the user's ~/.kube/config.
     """
+    if isinstance(selection, LabPaths):  # AMBIENT
+        selection = replace(Selection.from_environment(), paths=selection)
     if explicit:
         return [Path(explicit)]
-    from_environment = [Path(entry) for entry in chosen_kubeconfig().split(":") if entry]
-    if from_environment:
-        return from_environment
-    return [paths.kubeconfig] + ([Path("~/.kube/config").expanduser()] if context else [])
+    if chosen := [Path(entry) for entry in selection.kubeconfig.split(":") if entry]:
+        return chosen
+    return [selection.paths.kubeconfig] + ([Path("~/.kube/config").expanduser()] if context else [])
 
 
 def read_config(path: Path) -> dict[str, Any]:
@@ -250,7 +251,7 @@ def merge_configs(files: Iterable[Path]) -> MergedConfig:
 
 
 def read_context(
-    paths: LabPaths,
+    selection: Selection | LabPaths,
     *,
     config: str = "",
     context: str = "",
@@ -262,14 +263,18 @@ def read_context(
     `context` replaces the current context, and `user` that context's user. `overrides` holds
     settings of the context, cluster and user that replace the kubeconfig's, like kubectl's flags.
     """
-    files = config_files(paths, config, context)
-    is_named = config or chosen_kubeconfig().strip(":")
+    if isinstance(selection, LabPaths):  # AMBIENT
+        selection = replace(Selection.from_environment(), paths=selection)
+    files = config_files(selection, config, context)
+    is_named = config or selection.kubeconfig.strip(":")
     merged = merge_configs(files if is_named else files[:1])
     if context and not is_named and ("contexts", context) not in merged.origins:
         # The default files are alternatives: a cluster in one must not replace its namesake.
         merged = merge_configs(files[1:])
     name = context or merged.config.get("current-context") or ""
-    is_missing = bool(config) and files != [paths.kubeconfig] and not os.path.exists(config)
+    is_missing = (
+        bool(config) and files != [selection.paths.kubeconfig] and not os.path.exists(config)
+    )
     if overrides and "server" in overrides and not name and not is_missing:
         merged.update("contexts", name, {})  # the flags alone describe the connection
     if ("contexts", name) not in merged.origins:

@@ -13,16 +13,26 @@ from labkit.base.files.stored_file import replace_file
 from labkit.base.lab.paths import LabPaths
 from labkit.client import inherited, proxy_bypass
 from labkit.client.lesson_labs import select
-from labkit.records.labs.labs import PRACTICE, LessonLab, all_labs, current_lab, is_enabled, lab_of
+from labkit.client.selection import Selection
+from labkit.records.labs.labs import (
+    PRACTICE,
+    LessonLab,
+    all_labs,
+    is_enabled,
+    lab_at,
+    lab_of,
+)
 
 OWN = "own"
 """The name of the learner's lab."""
+_LAST_CELL = "last-cell.json"
 _VARIABLES = ("LABKIT_HOME", "LABKIT_RUN", *inherited.VARIABLES, *proxy_bypass.VARIABLES)
 
 
-def current_name() -> str:
-    """Return the name of the lab that the environment selects."""
-    lab = current_lab()
+def current_name(paths: LabPaths | None = None) -> str:
+    """Return the name of the lab with these directories."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    lab = lab_at(paths)
     return lab.name if lab else OWN
 
 
@@ -31,37 +41,45 @@ def title_of(name: str) -> str:
     return "your own lab" if name == OWN else f"the lab {name}"
 
 
-def existing_labs() -> dict[str, LessonLab | None]:
+def existing_labs(paths: LabPaths | None = None) -> dict[str, LessonLab | None]:
     """Return the lessons' labs by name, with None for the learner's."""
-    return {OWN: None, **{lab.name: lab for lab in all_labs()}}
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    return {OWN: None, **{lab.name: lab for lab in all_labs(paths)}}
 
 
-def name_here(name: str) -> str:
+def name_here(name: str, paths: LabPaths | None = None) -> str:
     """Return the name of the lab that `name` means in the working directory.
 
     Within a second copy of a course, `exercise-11` means that copy's lab, `exercise-11.2`.
     """
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     with suppress(OSError):
-        for lab in all_labs():
+        for lab in all_labs(paths):
             is_here = bool(lab.copy) and Path.cwd().is_relative_to(lab.copy)
             if is_here and not lab.is_temporary and lab.name.partition(".")[0] == name:
                 return lab.name
     return name
 
 
-def find_lab(name: str) -> LessonLab | None:
+def find_lab(name: str, paths: LabPaths | None = None) -> LessonLab | None:
     """Return the lab with this name, or None for the learner's. Raises LabkitError."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     if name == PRACTICE and not is_enabled():
         return None
-    labs = existing_labs()
+    labs = existing_labs(paths)
     if name in labs:
         return labs[name]
     if name == PRACTICE:
-        return lab_of(PRACTICE, Path())
+        return lab_of(PRACTICE, Path(), paths)
     raise NotFound(
         f"there is no lab {name!r}: a lesson gets its lab when you run its first cell",
         hint=f"one of: {', '.join(dict.fromkeys([*labs, PRACTICE]))}",
     )
+
+
+def in_lesson_lab(selection: Selection, lab: LessonLab | None) -> Selection:
+    """Return the selection of a lesson's lab, or of the learner's for None."""
+    return selection.in_lab(lab.paths if lab else selection.paths.own)
 
 
 def selection() -> dict[str, str]:
@@ -93,22 +111,22 @@ def selected(lab: LessonLab | None) -> Iterator[None]:
         restore(previous)
 
 
-def _last_cell_file() -> Path:
-    return LabPaths.from_environment().own.home / "last-cell.json"
-
-
-def record_last_cell() -> None:
+def record_last_cell(paths: LabPaths | None = None) -> None:
     """Record the lab and the directory of the cell that has just run, for new terminals."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     with suppress(OSError):
-        name, directory = current_name(), Path.cwd()
-        if last_cell() != (name, directory):
-            replace_file(_last_cell_file(), json.dumps({"lab": name, "directory": str(directory)}))
+        name, directory = current_name(paths), Path.cwd()
+        if last_cell(paths) != (name, directory):
+            replace_file(
+                paths.own.home / _LAST_CELL, json.dumps({"lab": name, "directory": str(directory)})
+            )
 
 
-def last_cell() -> tuple[str, Path] | None:
+def last_cell(paths: LabPaths | None = None) -> tuple[str, Path] | None:
     """Return the name of the lab and the directory in which the learner last ran a cell."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     try:
-        record = json.loads(_last_cell_file().read_bytes())
+        record = json.loads((paths.own.home / _LAST_CELL).read_bytes())
         return str(record["lab"]), Path(record["directory"])
     except (OSError, ValueError, KeyError, TypeError):
         return None

@@ -13,11 +13,19 @@ from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure, Una
 from labkit.base.files.disk_space import WAY_OUT, is_nearly_full
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.cell_phase import phase
+from labkit.base.variables import replace_environment
 from labkit.client.engine_api import LabApi
-from labkit.client.inherited import update_implicit_values
+from labkit.client.selection import Selection
 from labkit.client.spawn import daemon_environment, ensure_daemon, run_module
 from labkit.records.labs.drill_records import is_interrupted, read_records
-from labkit.records.labs.labs import PRACTICE, LessonLab, all_labs, current_lab, exclusive, lab_name
+from labkit.records.labs.labs import (
+    PRACTICE,
+    LessonLab,
+    all_labs,
+    exclusive,
+    lab_at,
+    lab_name,
+)
 
 _RESUME_TIMEOUT_S = 120.0
 _QUERY_TIMEOUT_S = 2.0
@@ -29,18 +37,10 @@ def select(lab: LessonLab | None) -> None:
 
     An engine or a cluster outside the previous lab stays selected.
     """
-    previous = LabPaths.from_environment()
-    paths = lab.paths if lab else previous.own
-    if paths == previous:
-        return
-    for name in ("DOCKER_HOST", "KUBECONFIG"):
-        if Path(os.environ.get(name, "").removeprefix("unix://")).is_relative_to(previous.run):
-            del os.environ[name]
-    context = os.environ.get("DOCKER_CONTEXT")
-    if context and os.path.isdir(previous.run / "nodes" / context):
-        del os.environ["DOCKER_CONTEXT"]
-    os.environ.update(LABKIT_HOME=str(paths.home), LABKIT_RUN=str(paths.run))
-    update_implicit_values()
+    selection = Selection.from_environment()  # AMBIENT
+    if (paths := lab.paths if lab else selection.paths.own) != selection.paths:
+        variables = {"LABKIT_HOME": str(paths.home), "LABKIT_RUN": str(paths.run)}
+        replace_environment(selection.in_lab(paths).environment() | variables)
 
 
 def use(lab: LessonLab) -> None:
@@ -139,7 +139,7 @@ def boot_report(lab: LessonLab) -> dict[str, Any]:
 def _request(
     lab: LessonLab, method: str, path: str, body: Any = None, timeout_s: float = _QUERY_TIMEOUT_S
 ) -> Any:
-    with closing(LabApi(f"unix://{lab.paths.lab_socket}", timeout_s=timeout_s)) as client:
+    with closing(LabApi(Selection(lab.paths), timeout_s=timeout_s)) as client:
         return client.json(method, path, body)
 
 
@@ -147,7 +147,7 @@ def hold(lab: LessonLab) -> None:
     """Do what `use` does, and keep the lab running until `release` or the end of this process."""
     use(lab)
     release()
-    _holds.enter_context(LabApi(f"unix://{lab.paths.lab_socket}").open("POST", "/v1/lesson/hold"))
+    _holds.enter_context(LabApi(Selection(lab.paths)).open("POST", "/v1/lesson/hold"))
 
 
 def release() -> None:
@@ -155,10 +155,11 @@ def release() -> None:
     _holds.close()
 
 
-def spare_ports() -> dict[int, int]:
+def spare_ports(paths: LabPaths | None = None) -> dict[int, int]:
     """Map the selected lesson's TCP ports that were in use to those that replace them."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     spares = {}
-    if lab := current_lab():
+    if lab := lab_at(paths):
         with suppress(LabkitError):  # a lab that does not run publishes nothing
             spares = _request(lab, "GET", "/v1/ports")
     return {int(port[:-4]): spare for port, spare in spares.items() if port.endswith("/tcp")}

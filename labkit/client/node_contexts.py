@@ -21,74 +21,75 @@ NODE_MARK = "lab-node"
 _MARK = "current-context"
 
 
-def _nodes_dir() -> Path:
-    return LabPaths.from_environment().run / "nodes"
-
-
-def _node_mark(name: str) -> Path:
+def _node_mark(name: str, paths: LabPaths) -> Path:
     """Return the file that makes a node the current context. Raises OSError."""
-    paths, directory = LabPaths.from_environment(), _nodes_dir() / name
+    directory = paths.run / "nodes" / name
     if paths.client_state == paths.run:
         return directory / _MARK
     # It outlasts the node here, and must not select a later one of the same name.
     return paths.client_state / f"{_MARK}-{directory.stat().st_ino}"
 
 
-def _node_names() -> list[str]:
+def _node_names(paths: LabPaths) -> list[str]:
     try:
-        return sorted(set(os.listdir(_nodes_dir())) - {"default"})
+        return sorted(set(os.listdir(paths.run / "nodes")) - {"default"})
     except OSError:
         return []
 
 
-def node_address(name: str) -> str:
+def node_address(name: str, paths: LabPaths | None = None) -> str:
     """Return the address of a node's engine."""
-    return f"unix://{_nodes_dir() / name / 'docker.sock'}"
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    return f"unix://{paths.run / 'nodes' / name / 'docker.sock'}"
 
 
-def node_contexts() -> dict[str, dict[str, Any]]:
+def node_contexts(paths: LabPaths | None = None) -> dict[str, dict[str, Any]]:
     """Return the context metadata of each node that has an engine, by name."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     contexts = {}
-    for name in _node_names():
+    for name in _node_names(paths):
         contexts[name] = {
             "Name": name,
             "Metadata": {"Description": "A node of the lab"},
-            "Endpoints": {"docker": {"Host": node_address(name), "SkipTLSVerify": False}},
+            "Endpoints": {"docker": {"Host": node_address(name, paths), "SkipTLSVerify": False}},
         }
     return contexts
 
 
-def selected_node() -> str:
+def selected_node(paths: LabPaths | None = None) -> str:
     """Return the node that `docker context use` selected, or ""."""
-    for name in _node_names():
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    for name in _node_names(paths):
         with suppress(OSError):  # the node was just removed
-            if _node_mark(name).exists():
+            if _node_mark(name, paths).exists():
                 return name
     return ""
 
 
-def select_node(name: str) -> None:
+def select_node(name: str, paths: LabPaths | None = None) -> None:
     """Make a node the current context, or none for "". Raises CommandError."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     try:
-        while previous := selected_node():
-            _node_mark(previous).unlink(missing_ok=True)
+        while previous := selected_node(paths):
+            _node_mark(previous, paths).unlink(missing_ok=True)
         if name:
-            _node_mark(name).touch()
+            _node_mark(name, paths).touch()
     except OSError as error:
         raise CommandError(f"cannot write {error.filename}: {error.strerror}") from None
 
 
-def lesson_context() -> str:
+def lesson_context(paths: LabPaths | None = None) -> str:
     """Return the stored context that `docker context use` selected in a lesson, or ""."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     try:
-        return (LabPaths.from_environment().client_state / _MARK).read_text(errors="replace")
+        return (paths.client_state / _MARK).read_text(errors="replace")
     except OSError:
         return ""
 
 
-def select_lesson_context(name: str) -> None:
+def select_lesson_context(name: str, paths: LabPaths | None = None) -> None:
     """Make a stored context the current one for this lab's lesson only. Raises CommandError."""
-    paths = LabPaths.from_environment()
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     try:
         paths.prepare()
         (paths.client_state / _MARK).write_text(name)

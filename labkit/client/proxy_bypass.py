@@ -5,7 +5,7 @@ curl and Python send even a request for localhost to `http_proxy`, unless `no_pr
 
 from __future__ import annotations
 
-import os
+from collections.abc import Mapping
 
 _PROXIES = ("http_proxy", "https_proxy", "all_proxy")
 _SAVED = {"no_proxy": "SET_ASIDE_no_proxy", "NO_PROXY": "SET_ASIDE_NO_PROXY"}
@@ -14,32 +14,36 @@ VARIABLES = (*_SAVED, *_SAVED.values())
 _NAMES = ("localhost", "127.0.0.1", "0.0.0.0", "::1", ".localhost", ".test")  # noqa: S104
 
 
-def bypass_proxy_for_lab() -> None:
+def with_bypass(variables: Mapping[str, str]) -> dict[str, str]:
     """Add the lab's addresses to both spellings of `no_proxy`, if there is a proxy."""
-    if not any(os.environ.get(name) or os.environ.get(name.upper()) for name in _PROXIES):
-        return
+    result = dict(variables)
+    if not any(variables.get(name) or variables.get(name.upper()) for name in _PROXIES):
+        return result
     # A program that prefers the spelling which was unset must not lose the other's entries.
-    either = os.environ.get("no_proxy") or os.environ.get("NO_PROXY", "")
+    either = variables.get("no_proxy") or variables.get("NO_PROXY", "")
     for name, saved in _SAVED.items():
-        own = os.environ.get(name, "")
-        if (own or either) != "*" and not is_extended(name):
-            os.environ[saved] = own
-            os.environ[name] = f"{own or either},{_lab_addresses()}".lstrip(",")
+        own = variables.get(name, "")
+        if (own or either) != "*" and not is_extended(name, variables):
+            result[saved] = own
+            result[name] = f"{own or either},{_lab_addresses()}".lstrip(",")
+    return result
 
 
-def undo_bypass() -> None:
-    """Undo `bypass_proxy_for_lab`. A value that the learner has set since then stays."""
+def without_bypass(variables: Mapping[str, str]) -> dict[str, str]:
+    """Undo `with_bypass`. A value that the learner has set since then stays."""
+    result = dict(variables)
     for name, saved in _SAVED.items():
-        own = os.environ.pop(saved, "")
-        if is_extended(name):
-            del os.environ[name]
+        own = result.pop(saved, "")
+        if is_extended(name, variables):
+            del result[name]
             if own:
-                os.environ[name] = own
+                result[name] = own
+    return result
 
 
-def is_extended(name: str) -> bool:
-    """Return whether a variable's value comes from `bypass_proxy_for_lab`."""
-    return name in _SAVED and name in os.environ and os.environ[name].endswith(_lab_addresses())
+def is_extended(name: str, variables: Mapping[str, str]) -> bool:
+    """Return whether a variable's value comes from `with_bypass`."""
+    return name in _SAVED and name in variables and variables[name].endswith(_lab_addresses())
 
 
 def _lab_addresses() -> str:

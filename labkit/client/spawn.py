@@ -19,6 +19,7 @@ from labkit.base.files.stored_file import lock_file
 from labkit.base.lab.lab_state import COPYING, REFUSAL
 from labkit.base.lab.paths import LabPaths
 from labkit.client.engine_api import EngineApi
+from labkit.client.selection import Selection
 from labkit.client.version_skew import find_version_skew
 from labkit.records.grader_mode import is_grading
 
@@ -35,7 +36,7 @@ def is_daemon_running(paths: LabPaths, *, timeout_s: float = 2.0) -> bool:
     """Return whether the lab's engine responds to a ping, without starting it."""
     if not paths.docker_socket.exists():
         return False
-    client = EngineApi(f"unix://{paths.docker_socket}", timeout_s=timeout_s)
+    client = EngineApi.of_lab(Selection(paths), timeout_s=timeout_s)
     try:
         client.ping()
     except (LabkitError, OSError):

@@ -25,23 +25,26 @@ command_recorders: list[Callable[..., None]] = []
 """What takes the facts about this process's command, while an exam or an exercise records it."""
 
 
-def marker_file() -> Path:
+def marker_file(paths: LabPaths | None = None) -> Path:
     """Return the file that names the directory of the running exam."""
-    return LabPaths.from_environment().own.home / "supervised-exam"
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    return paths.own.home / "supervised-exam"
 
 
-def running_exam() -> Path | None:
+def running_exam(paths: LabPaths | None = None) -> Path | None:
     """Return the directory of the exam that this user has started and not finished."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     try:
-        directory = Path(os.fsdecode(marker_file().read_bytes()))
+        directory = Path(os.fsdecode(marker_file(paths).read_bytes()))
     except OSError:
         return None
     return directory if os.path.exists(directory / JOURNAL) else None
 
 
-def refuse_during_exam(feature: str) -> None:
+def refuse_during_exam(feature: str, paths: LabPaths | None = None) -> None:
     """Raise Conflict during a supervised exam."""
-    if running_exam():
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    if running_exam(paths):
         raise Conflict(
             f"{feature} is not available during a supervised exam",
             hint="%lab exam status shows the tasks, and %lab exam finish hands them in",
@@ -71,11 +74,11 @@ def read_entries(directory: Path) -> list[Any]:
     return read_json_lines(directory / JOURNAL)
 
 
-def note(kind: str, step: str | None, **fields: Any) -> None:
+def note(kind: str, step: str | None, *, paths: LabPaths | None = None, **fields: Any) -> None:
     """Record a fact about this process's command, or else about a step of a running exam."""
     if command_recorders:
         command_recorders[-1](kind, **fields)
-    elif step and (directory := running_exam()):
+    elif step and (directory := running_exam(paths)):
         append(directory, kind, id=step, **fields)
 
 

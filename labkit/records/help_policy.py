@@ -43,7 +43,7 @@ class HelpPolicy:
         """Return whether a text names an object of an unsolved drill or incident."""
         from labkit.records.labs.incident_records import unsolved_incidents
 
-        if any(incident.is_named_in(*texts) for incident in unsolved_incidents()):
+        if any(incident.is_named_in(*texts) for incident in unsolved_incidents(self.paths)):
             return True
         application = self._unsolved_drill()
         return bool(application) and any(application in text for text in texts)
@@ -70,7 +70,7 @@ class HelpPolicy:
     def _has_exam(self) -> bool:
         from labkit.records.exam_journal import running_exam
 
-        if running_exam():
+        if running_exam(self.paths):
             return True
         try:
             return time.time() < int(_exam_file(self.paths).read_text())

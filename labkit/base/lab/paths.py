@@ -9,11 +9,13 @@ from __future__ import annotations
 import json
 import os
 import stat
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 from labkit.base.errors import SystemFailure
+from labkit.base.variables import ENVIRONMENT
 
 MAX_SOCKET_PATH = 107  # sun_path holds 108 bytes with its final NUL (unix(7))
 WRITABLE_RUN = ".clients"
@@ -30,15 +32,15 @@ class LabPaths:
     run: Path
 
     @classmethod
-    def from_environment(cls) -> LabPaths:
+    def from_environment(cls, variables: Mapping[str, str] = ENVIRONMENT) -> LabPaths:
         """Read LABKIT_HOME and LABKIT_RUN, falling back to the documented defaults."""
-        home = os.environ.get("LABKIT_HOME")
-        run = os.environ.get("LABKIT_RUN")
+        home = variables.get("LABKIT_HOME")
+        run = variables.get("LABKIT_RUN")
         if os.geteuid() == 0:
             default_home, default_run = Path("/var/lib/labkit"), Path("/run/labkit")
         else:
-            data = os.environ.get("XDG_DATA_HOME") or os.path.expanduser("~/.local/share")
-            runtime = os.environ.get("XDG_RUNTIME_DIR")
+            data = variables.get("XDG_DATA_HOME") or os.path.expanduser("~/.local/share")
+            runtime = variables.get("XDG_RUNTIME_DIR")
             default_home = Path(data) / "labkit"
             default_run = (
                 Path(runtime) / "labkit" if runtime else Path(f"/tmp/labkit-{os.geteuid()}")  # noqa: S108 - owner and mode are checked by prepare()
@@ -154,7 +156,7 @@ class LabPaths:
             )
         own = self.own
         # In the lab's own kernel this process has ID 0, and the host's side has checked the owner.
-        if own != self and HOST_SOCKET_ENV not in os.environ:
+        if own != self and HOST_SOCKET_ENV not in ENVIRONMENT:
             own.prepare_for_lessons()
         for directory, layout in ((self.home, HOME), (self.run, RUN)):
             try:

@@ -8,34 +8,10 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import NamedTuple
 
-CHAPTER_VARIABLE = "LABKIT_CHAPTER"
-OWNER_VARIABLE = "LABKIT_OWNER"
-"""`OWNER/STEP`, or empty for nobody. Without it, a process acts for the current chapter."""
-
-
-class Actor(NamedTuple):
-    """An owner such as `chapter:08`, and one of its steps or ""."""
-
-    owner: str
-    step: str = ""
-
-    @property
-    def title(self) -> str:
-        """The owner as messages name it."""
-        return self.owner.replace(":", " ")
-
-    @property
-    def is_confined(self) -> bool:
-        """Whether the guard applies. A drill's scripts replace the learner's repairs on purpose."""
-        return not self.owner.startswith("drill:")
-
-    @property
-    def chapter(self) -> str:
-        """The chapter's number, or "" for another kind of owner."""
-        kind, _, name = self.owner.partition(":")
-        return name if kind == "chapter" else ""
+from labkit.client.actor import CHAPTER_VARIABLE as CHAPTER_VARIABLE
+from labkit.client.actor import OWNER_VARIABLE as OWNER_VARIABLE
+from labkit.client.actor import Actor as Actor
 
 
 def current() -> Actor | None:

@@ -9,7 +9,7 @@ from labkit.base.errors import CommandError, Unsupported
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
 from labkit.client import Client
-from labkit.client.endpoint import chosen_host
+from labkit.client.selection import Selection
 
 if TYPE_CHECKING:
     from labkit.client.kube import KubeClient
@@ -35,7 +35,7 @@ class EngineTarget:
     def description(self) -> str:
         """A noun phrase that names the engine and the setting that selected it."""
         context = self.client.context_name
-        setting = "DOCKER_HOST" if chosen_host() else "the default"
+        setting = "DOCKER_HOST" if self.client.selection.engine.host else "the default"
         setting = f"context {context}" if context else setting
         name = f"node {self.node}" if self.node else f"the engine at {self.client.address}"
         return for_terminal(f"{name} ({setting})")
@@ -71,48 +71,58 @@ class ClusterTarget:
         )
 
 
-def selected_engine() -> EngineTarget:
+def selected_engine(selection: Selection | None = None) -> EngineTarget:
     """Return the selected engine without connecting to it. Raises LabkitError for bad settings."""
-    client = Client.from_environment()
+    selection = selection or Selection.from_environment()  # AMBIENT
+    client = Client.selected(selection)
     return EngineTarget(client, client.lab_node)
 
 
-def require_lab_engine(operation: str, needs: str = "the lab's kernel") -> None:
+def require_lab_engine(
+    operation: str, needs: str = "the lab's kernel", *, selection: Selection | None = None
+) -> None:
     """Raise NeedsLab if the selected engine is neither the lab's own nor one of its nodes."""
-    engine = selected_engine()
+    selection = selection or Selection.from_environment()  # AMBIENT
+    engine = selected_engine(selection)
     if not engine.node:
         raise engine.refusal(operation, needs)
 
 
-def selected_cluster() -> ClusterTarget | None:
+def selected_cluster(selection: Selection | None = None) -> ClusterTarget | None:
     """Return the selected cluster, or None if nothing is selected and the lab has no cluster.
 
     Raises CommandError for an invalid kubeconfig.
     """
+    selection = selection or Selection.from_environment()  # AMBIENT
     from labkit.client.kube import KubeClient
     from labkit.client.kubeconfig import config_files, read_context
 
-    paths = LabPaths.from_environment()
-    if config_files(paths) == [paths.kubeconfig] and not paths.kubeconfig.exists():
+    paths = selection.paths
+    if config_files(selection) == [paths.kubeconfig] and not paths.kubeconfig.exists():
         return None
-    context = read_context(paths)
-    return ClusterTarget(KubeClient(context), is_lab_server(paths, context.server))
+    context = read_context(selection)
+    return ClusterTarget(
+        KubeClient(context, selection=selection), is_lab_server(paths, context.server)
+    )
 
 
-def other_cluster() -> ClusterTarget | None:
+def other_cluster(selection: Selection | None = None) -> ClusterTarget | None:
     """Return the selected cluster, unless it is the lab's. Raises CommandError."""
-    cluster = selected_cluster()
+    selection = selection or Selection.from_environment()  # AMBIENT
+    cluster = selected_cluster(selection)
     return None if cluster is None or cluster.is_lab else cluster
 
 
-def is_lab_selected() -> bool:
+def is_lab_selected(selection: Selection | None = None) -> bool:
     """Return whether both the selected engine and the selected cluster are the lab's."""
-    return bool(selected_engine().node) and other_cluster() is None
+    selection = selection or Selection.from_environment()  # AMBIENT
+    return bool(selected_engine(selection).node) and other_cluster(selection) is None
 
 
-def current_namespace() -> str:
+def current_namespace(selection: Selection | None = None) -> str:
     """Return the namespace that kubectl would use without `-n`. Raises CommandError."""
-    cluster = selected_cluster()
+    selection = selection or Selection.from_environment()  # AMBIENT
+    cluster = selected_cluster(selection)
     return cluster.client.context.namespace if cluster else "default"
 
 

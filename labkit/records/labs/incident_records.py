@@ -71,20 +71,23 @@ def read_incident(name: str, paths: LabPaths | None = None) -> IncidentRecord | 
         return None
 
 
-def save_incident(record: IncidentRecord) -> None:
+def save_incident(record: IncidentRecord, paths: LabPaths | None = None) -> None:
     """Store a record. Raises OSError."""
-    _directory().mkdir(parents=True, exist_ok=True)
-    replace_file(_directory() / f"{record.name}.json", json.dumps(asdict(record)))
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    _directory(paths).mkdir(parents=True, exist_ok=True)
+    replace_file(_directory(paths) / f"{record.name}.json", json.dumps(asdict(record)))
 
 
-def recorded_variants() -> dict[str, VariantRecord]:
+def recorded_variants(paths: LabPaths | None = None) -> dict[str, VariantRecord]:
     """Return the variant of each incident in the lab, by the incident's name."""
-    return {record.name: record.variant for record in _records()}
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    return {record.name: record.variant for record in _records(paths)}
 
 
-def unsolved_incidents() -> list[IncidentRecord]:
+def unsolved_incidents(paths: LabPaths | None = None) -> list[IncidentRecord]:
     """Return the incidents that no Check has found repaired."""
-    return [record for record in _records() if not record.is_solved]
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    return [record for record in _records(paths) if not record.is_solved]
 
 
 def built_incidents(paths: LabPaths) -> list[IncidentRecord]:
@@ -92,9 +95,10 @@ def built_incidents(paths: LabPaths) -> list[IncidentRecord]:
     return [record for record in _records(paths) if record.is_built]
 
 
-def saved_at(record: IncidentRecord) -> float:
+def saved_at(record: IncidentRecord, paths: LabPaths | None = None) -> float:
     """Return the Unix time at which a record was last stored. Raises OSError."""
-    return (_directory() / f"{record.name}.json").stat().st_mtime
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    return (_directory(paths) / f"{record.name}.json").stat().st_mtime
 
 
 def _records(paths: LabPaths | None = None) -> list[IncidentRecord]:

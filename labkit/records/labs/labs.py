@@ -105,7 +105,7 @@ def exclusive(lab: LessonLab) -> Iterator[None]:
 
 def is_enabled() -> bool:
     """Return whether lessons get labs of their own. Raises InvalidParameter."""
-    value = os.environ.get(SETTING) or "on"
+    value = os.getenv(SETTING) or "on"
     if value not in ("on", "off"):
         raise InvalidParameter(f"invalid {SETTING}: {value!r}", hint="set it to on or off")
     return value == "on" and not is_grading()
@@ -143,16 +143,17 @@ def lab_name(owner: str) -> str:
     return "".join(c if c.isascii() and c.isalnum() else "-" for c in owner)[:64]
 
 
-def lab_of(owner: str, notebook_directory: Path) -> LessonLab:
+def lab_of(owner: str, notebook_directory: Path, paths: LabPaths | None = None) -> LessonLab:
     """Return the lab of an owner such as `chapter:05`, and record it on first use.
 
-    A process that has selected a temporary lab for this owner gets that one. Raises LabkitError.
+    If `paths` is a temporary lab for this owner, that is the result. Raises LabkitError.
     """
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     owner = PRACTICE if owner.startswith("drill:") else owner
-    selected = current_lab()
+    selected = lab_at(paths)
     if selected and selected.is_temporary and selected.owner == owner:
         return selected
-    own = LabPaths.from_environment().own
+    own = paths.own
     try:
         own.prepare_for_lessons()
         with locked(own.lessons / "names"):

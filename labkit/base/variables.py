@@ -19,6 +19,6 @@ def replace_environment(variables: Mapping[str, str]) -> None:
     kernel, `docker.from_env()` must reach the same lab as `%docker`.
     """
     variables = dict(variables)
-    os.environ.update(variables)
     for name in os.environ.keys() - variables.keys():
         del os.environ[name]
+    os.environ.update(variables.items() - os.environ.items())
