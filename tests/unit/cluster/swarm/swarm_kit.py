@@ -6,10 +6,10 @@ from labkit.cluster.control import Write
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.swarm import controllers
 from labkit.cluster.swarm.objects import Cluster, Node, Service
-from labkit.cluster.swarm.simulation.nodes import Agent, Fleet
 from labkit.cluster.swarm.states import TaskState
 from labkit.cluster.swarm.updater import rolled_back
 from tests.support.simulation import simulate
+from tests.support.swarm_simulation.nodes import Agent, Fleet
 
 RUNNING = TaskState.RUNNING
 

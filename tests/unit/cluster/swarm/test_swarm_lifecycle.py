@@ -3,10 +3,10 @@
 import pytest
 
 from labkit.cluster.swarm import updater
-from labkit.cluster.swarm.simulation import nodes
-from labkit.cluster.swarm.simulation.__main__ import main
-from labkit.cluster.swarm.simulation.explore import explore
-from labkit.cluster.swarm.simulation.users import SECRETS
+from tests.support.swarm_simulation import nodes
+from tests.support.swarm_simulation.__main__ import main
+from tests.support.swarm_simulation.explore import explore
+from tests.support.swarm_simulation.users import SECRETS
 
 pytestmark = pytest.mark.long
 

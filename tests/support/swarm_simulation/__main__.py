@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 
-from labkit.cluster.swarm.simulation.explore import Outcome, explore
+from tests.support.swarm_simulation.explore import Outcome, explore
 
 
 def _outcomes(jobs: int, seeds: Iterable[int], run_seed: partial[Outcome]) -> Iterable[Outcome]:
@@ -23,7 +23,7 @@ def _outcomes(jobs: int, seeds: Iterable[int], run_seed: partial[Outcome]) -> It
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run the Swarm simulation and return the exit code."""
-    parser = argparse.ArgumentParser(prog="python -m labkit.cluster.swarm.simulation")
+    parser = argparse.ArgumentParser(prog="python -m tests.support.swarm_simulation")
     parser.add_argument(
         "--seeds", type=int, default=100, help="number of seeds to run (default 100)"
     )

@@ -12,7 +12,7 @@ from labkit.cluster.control import Object, View, Write
 from labkit.cluster.control.simulation import Simulation
 from labkit.cluster.swarm.api.nodes import update_node
 from labkit.cluster.swarm.api.services import create_service, remove_service, update_service
-from labkit.cluster.swarm.simulation.nodes import Fleet
+from tests.support.swarm_simulation.nodes import Fleet
 
 NETWORK = "net-shop"
 SECRETS = ("key", "password", "token")

@@ -19,10 +19,10 @@ from labkit.cluster.control.simulation import Faults, Simulation
 from labkit.cluster.swarm import controllers
 from labkit.cluster.swarm.objects import EMPTY, Cluster, Node, Secret, Service, Task, key_of
 from labkit.cluster.swarm.overlays import create_network
-from labkit.cluster.swarm.simulation.nodes import Agent, Fleet
-from labkit.cluster.swarm.simulation.users import NETWORK, SECRETS, SimulatedUsers
 from labkit.cluster.swarm.specs import mode_of, specs_equal
 from labkit.cluster.swarm.states import TaskState
+from tests.support.swarm_simulation.nodes import Agent, Fleet
+from tests.support.swarm_simulation.users import NETWORK, SECRETS, SimulatedUsers
 
 _HISTORY_SHOWN = 12
 
