@@ -38,7 +38,7 @@ class Milestone:
     """What must hold too, but earns no points: an earlier milestone has asked for it."""
     goals: tuple[Requirement, ...]
     added_after: Mapping[Requirement, str] = field(default_factory=dict, compare=False)
-    """The last release that lacked a requirement."""
+    """The last release in which this milestone lacked a requirement."""
     premise: Callable[[Trial], object] = bool
     """Raises NotApplicable if the milestone is not for an application of this design."""
 
@@ -49,7 +49,7 @@ class Milestone:
 
     def release_without(self, requirement: Requirement) -> str:
         """Return the last release that lacked a requirement here, or ""."""
-        return "0.10.0" if requirement is service.all_run else self.added_after.get(requirement, "")
+        return self.added_after.get(requirement, requirement.added_after)
 
     @property
     def tool_images(self) -> list[str]:

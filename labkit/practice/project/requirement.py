@@ -27,6 +27,8 @@ class Requirement:
     only: Literal["", "poll", "own"] = ""
     """The kind of application that it is for, if not for both."""
     is_gate: bool = False
+    added_after: str = ""
+    """The last release in which no milestone had it."""
 
     def is_for(self, application: Application) -> bool:
         return self.only in ("", "poll" if application.is_poll else "own")
@@ -51,9 +53,12 @@ def requirement(
     in_files: CheckFunction | None = None,
     only: Literal["", "poll", "own"] = "",
     is_gate: bool = False,
+    added_after: str = "",
 ) -> Callable[[CheckFunction], Requirement]:
     """Make a requirement of a function that needs a lab."""
-    return lambda function: Requirement(function.__name__, title, in_files, function, only, is_gate)
+    return lambda function: Requirement(
+        function.__name__, title, in_files, function, only, is_gate, added_after
+    )
 
 
 def file_requirement(

@@ -109,7 +109,7 @@ def reads_back(trial: Trial) -> bool:
     return True
 
 
-@requirement("Every part of the application keeps running, or completes")
+@requirement("Every part of the application keeps running, or completes", added_after="0.10.0")
 def all_run(trial: Trial) -> Verdict:
     def is_decided() -> bool:
         members = trial.members()
