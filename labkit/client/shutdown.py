@@ -19,7 +19,7 @@ from labkit.base.lab.start_options import START_OPTIONS
 from labkit.base.polling import wait_until
 from labkit.client.client import LabClient
 from labkit.client.spawn import daemon_environment, ensure_daemon, is_daemon_running
-from labkit.client.upgrade_scripts import upgrade_scripts
+from labkit.client.upgrade_scripts import retire_scripts
 from labkit.client.version_skew import VersionSkew
 
 # Each container has a grace period (10 s by default) before it is killed; they stop in parallel.
@@ -32,7 +32,7 @@ def take_down(paths: LabPaths, *, remove_data: bool = False) -> bool:
     A killed daemon may have left containers behind. Only a daemon can stop them cleanly, so one is
     started; if it fails, they are stopped without it. Raises SystemFailure if a process remains.
     """
-    upgrade_scripts(paths)  # this is the first command after an update
+    retire_scripts(paths)  # this is the first command after an update
     running = is_daemon_running(paths)
     with contextlib.suppress(OSError):
         (paths.run / START_OPTIONS).unlink(missing_ok=True)

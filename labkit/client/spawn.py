@@ -81,10 +81,6 @@ def ensure_daemon(
     was_running = is_daemon_running(paths)
     if was_running and not find_version_skew(paths):
         return paths
-    # After an update, every first use of a lab passes here.
-    from labkit.client.upgrade_scripts import upgrade_scripts
-
-    upgrade_scripts(paths)
     if not was_running:
         _start_daemon(paths, wait_s, options)
     # Also after a start: the daemon that responds may be one that was too busy for the first ping.

@@ -45,7 +45,7 @@ ALLOWED = {
         reset.reset_labs sandbox._prepare last_publication.save
         self_check._fill_store shell.wrappers_without shutdown._chmod_and_retry
         shutdown._remove_directory shutdown.remove_files shutdown.take_down spawn._spawn
-        spawn._start_daemon upgrade_scripts.upgrade_scripts
+        spawn._start_daemon upgrade_scripts.retire_scripts
         client_scripts.write_scripts tools._extract tools._verify
         exercise_names.record lab_selection.record_last_cell lesson_terminals.start_in_lessons
         lesson_targets._say_once node_contexts.select_lesson_context

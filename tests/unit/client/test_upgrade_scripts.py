@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import labkit
-from labkit.client.upgrade_scripts import upgrade_scripts
+from labkit.client.upgrade_scripts import retire_scripts
 from labkit.commands.lab import shell
 from labkit.commands.lab.client_scripts import write_scripts
 
@@ -31,7 +31,7 @@ def selected(lab_paths, monkeypatch):
 
 @pytest.mark.parametrize("name", STATEMENTS)
 @pytest.mark.parametrize("place", ["run", "home", "path"])
-def test_an_old_script_becomes_todays(lab_paths, tmp_path, monkeypatch, name, place):
+def test_an_old_script_says_to_open_a_new_terminal(lab_paths, tmp_path, monkeypatch, name, place):
     directory = {
         "run": lab_paths.run / "bin/0123abcd",
         "home": lab_paths.home / "labkit-clients-0123abcd",
@@ -43,12 +43,23 @@ def test_an_old_script_becomes_todays(lab_paths, tmp_path, monkeypatch, name, pl
     script, guard = directory / name, "#!/bin/sh\n[ -e '/no/exam' ] && "
     script.write_text(guard + 2 * shell.exec_python(STATEMENTS[name]))
     script.chmod(0o700)
-    for _ in range(2):
-        upgrade_scripts(lab_paths)
-        assert script.read_text() == guard + 2 * shell.exec_line(name)
+    retire_scripts(lab_paths)
+    retired = script.stat()
+    retire_scripts(lab_paths)
+    assert script.stat().st_ino == retired.st_ino
     result = subprocess.run([script, "--help"], capture_output=True, text=True, check=False)
-    expected = "labkit kube --help" if name == "minikube" else "usage"
-    assert expected in (result.stdout + result.stderr).lower()
+    assert (result.returncode, result.stdout) == (1, "")
+    assert result.stderr.splitlines() == [
+        f"labkit: cannot run {name}: this terminal was set up by an earlier labkit",
+        "try next: open a new terminal",
+    ]
+
+
+def test_todays_scripts_are_left_alone(lab_paths):
+    directories = shell.wrappers_without(()), write_scripts(lab_paths.home, hides_installed=True)
+    texts = {path: path.read_text() for directory in directories for path in directory.iterdir()}
+    retire_scripts(lab_paths)
+    assert {path: path.read_text() for path in texts} == texts
 
 
 def test_the_script_of_another_installation_is_left_alone(lab_paths):
@@ -58,7 +69,7 @@ def test_the_script_of_another_installation_is_left_alone(lab_paths):
     script = lab_paths.run / "bin/0123abcd/docker"
     script.parent.mkdir(parents=True)
     script.write_text(text)
-    upgrade_scripts(lab_paths)
+    retire_scripts(lab_paths)
     assert script.read_text() == text
 
 
