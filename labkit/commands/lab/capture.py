@@ -21,7 +21,6 @@ from labkit.base.types import JsonDict
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.surface import Table
-from labkit.commands.upgrade_tables import packets_for_course
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -239,7 +238,7 @@ class _LinePrinter:
         text = ""
         if self._first_ns is None:
             self._first_ns = min(row["at_ns"] for row in rows)
-        for row in sorted(packets_for_course(rows), key=lambda row: row["at_ns"]):
+        for row in sorted(rows, key=lambda row: row["at_ns"]):
             self._number += 1
             text += self._line(
                 _cells(row, self._number, self._first_ns, self._recording.has_places)
@@ -283,8 +282,7 @@ def _columns(has_places: bool) -> tuple[str, ...]:
 def table_of(rows: Sequence[JsonDict], has_places: bool) -> Table:
     """Convert captured rows to a table whose records hold every decoded field."""
     first = rows[0]["at_ns"] if rows else 0
-    numbered = enumerate(packets_for_course(rows), 1)
-    cells = [_cells(row, number, first, has_places) for number, row in numbered]
+    cells = [_cells(row, number, first, has_places) for number, row in enumerate(rows, 1)]
     return Table.aligned(_columns(has_places), cells, [_record(row) for row in rows])
 
 

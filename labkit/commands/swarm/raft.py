@@ -12,7 +12,6 @@ from labkit.commands.grammar.dispatch import CommandLineError, parse_command_lin
 from labkit.commands.grammar.tree import Command, Tree
 from labkit.commands.surface import Table
 from labkit.commands.swarm.swarm import describe_clock
-from labkit.commands.upgrade_tables import raft_columns_for_course, raft_role_for_course
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -49,9 +48,7 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str) -> in
     flags, _ = line
     managers = lab.json("GET", "/v1/raft")
     names = {manager["id"]: manager["name"] for manager in managers}
-    columns = raft_columns_for_course(_COLUMNS)
-    if flags["short"]:
-        columns = columns[: columns.index("TERM") + 1]
+    columns = _COLUMNS[: _COLUMNS.index("TERM") + 1] if flags["short"] else _COLUMNS
     rows = []
     for manager in managers:
         cells = _cells(manager, names)
@@ -63,7 +60,7 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str) -> in
 def _cells(manager: dict[str, Any], names: dict[int, str]) -> dict[str, str]:
     if "role" not in manager:
         return {"NAME": manager["name"], "ROLE": "did not come up"}
-    role = raft_role_for_course(manager["role"].replace("pre_candidate", "pre-vote"))
+    role = manager["role"].replace("pre_candidate", "pre-vote")
     if manager["paused"]:
         role += " (paused)"
     if not manager["up"]:

@@ -12,6 +12,7 @@ from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.lessons.tutor.guide import Guide, guide_of, load_guide
 from labkit.lessons.tutor.needs import missing_need, single_id_warning
 from labkit.lessons.tutor.next_images import prepare_next_images
+from labkit.lessons.tutor.outdated import changed_output_warning
 
 
 def enter_chapter(place: str, *, earlier: bool = False) -> None:
@@ -63,6 +64,8 @@ def start_part(place: str, *, tells: bool) -> None:
     guide.docked_view.follow(part.number)
     if tells:
         prepare_next_images(guide.state, part.number)
+    if changed_output := changed_output_warning(lesson, part.number):
+        show(notice(changed_output))
     if warning:
         show(notice(f"This lab has {warning}."))
     if need:

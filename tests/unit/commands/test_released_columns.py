@@ -4,7 +4,6 @@ Published checks and students' pipelines read them by name and by position.
 """
 
 import ast
-import json
 from pathlib import Path
 
 import pytest
@@ -13,8 +12,6 @@ import labkit
 from labkit.commands.lab.capture import table_of
 from labkit.commands.surface import BufferSurface
 from labkit.commands.swarm import raft
-from labkit.records.course import course_directory
-from labkit.records.course.course_copy import MARK
 from tests.support.fake_lab import FakeLab
 
 PACKAGE = Path(labkit.__file__).parent
@@ -61,21 +58,7 @@ def test_every_module_that_prints_a_table_is_listed():
             assert module in RELEASED
 
 
-@pytest.fixture(params=["in the grader", "without a list", "0.7.0", "0.8.0", "0.10.0"])
-def is_early(request, tmp_path, monkeypatch):
-    """Enter a copy of a published course, and return whether it is from before 0.8."""
-    monkeypatch.chdir(tmp_path)
-    if request.param == "in the grader":  # it has labkit's package, but no course
-        monkeypatch.setattr(course_directory, "__file__", str(tmp_path / "labkit/files/module.py"))
-        return False
-    (tmp_path / MARK).write_text("{}")
-    (tmp_path / ".course").mkdir()
-    if request.param != "without a list":
-        (tmp_path / ".course/published.json").write_text(json.dumps({"labkit": request.param}))
-    return request.param in ("without a list", "0.7.0")
-
-
-def test_a_tunnelled_packet_is_shown_as_the_courses_release_showed_it(is_early):
+def test_a_tunnelled_packet_is_shown_with_its_outer_addresses():
     layers = [
         {"name": "IPv4", "fields": {"src": "192.168.99.2", "dst": "192.168.99.3"}},
         {"name": "UDP", "fields": {"src_port": 40000, "dst_port": 4789}},
@@ -85,15 +68,13 @@ def test_a_tunnelled_packet_is_shown_as_the_courses_release_showed_it(is_early):
     ]
     row = {"at_ns": 0, "where": "underlay", "direction": "in", "length": 124, "layers": layers}
     table = table_of([row | {"payload_bytes": 0, "opening": "", "note": ""}], has_places=True)
-    inner, outer = ("10.9.0.11", "10.9.0.12", "TCP"), ("192.168.99.2", "192.168.99.3", "VXLAN")
-    assert tuple(table.rows[0][2:7]) == ("underlay", *(inner if is_early else outer), "124")
+    assert tuple(table.rows[0][2:7]) == ("underlay", "192.168.99.2", "192.168.99.3", "VXLAN", "124")
 
 
-def test_raft_has_the_order_of_the_courses_release(is_early):
+def test_raft_shows_the_log_before_the_commit_index():
     manager = {"id": 1, "name": "m", "role": "leader", "paused": False, "up": True, "term": 2}
     manager |= {"vote": 1, "leader": 1, "first": 1, "last": 9, "commit": 8, "applied": 7}
     lab, surface = FakeLab({"/v1/raft": [manager | {"last_term": 2}]}), BufferSurface()
     raft.run([], lab.lab_client(), surface, "raft")
     lines = [" ".join(line.split()[5:8]) for line in surface.stdout.splitlines()]
-    early, current = ["COMMIT APPLIED LOG", "8 7 1..9"], ["LOG COMMIT APPLIED", "1..9 8 7"]
-    assert lines == (early if is_early else current)
+    assert lines == ["LOG COMMIT APPLIED", "1..9 8 7"]

@@ -22,10 +22,6 @@ def explanation(text):
     return {"cell_type": "markdown", "id": text[:8], "source": text, "metadata": metadata}
 
 
-def wait(until, command, **fields):
-    return {"for": "the file", "command": command, "until": until, "timeout": 0.5, **fields}
-
-
 CHECKS = """
 from labkit.checks import Chapter, Wait, expect_equal, expect_in, expect_output
 
@@ -48,9 +44,17 @@ def is_alone(world):
     if "bug" in world.typed:
         misspelt()
     return expect_equal(len(world.volumes()), 2)
+
+for name in ("sum", "sum2", "decide"):
+    @chapter.step(name, hint="Add.").check(title="the answer has the intended effect", hint="Add.")
+    def is_four(world):
+        return world.variables.get("total") == 4
+
+late = Wait("the file", "cat flag", until="^{word}$", timeout_s=0.5).before_line("print")
+chapter.step("late", waits=[late])
+chapter.step("early", waits=[Wait("the file", "cat flag", until="x", timeout_s=0.5)])
 """
-# The other gaps, waits and outcomes are in the notebook, as in earlier releases.
-SUM = {"text": "2 + 2", "holds": "total == 4", "nudge": "Add."}
+SUM = {"text": "2 + 2"}
 CHAPTER = {
     "cells": [
         code("p1", 'import labkit\nlabkit.part("99.1")'),
@@ -67,10 +71,8 @@ CHAPTER = {
         code("needy", "print('it ran')", needs=["program:no-such-program"]),
         code("outcome2", "%%outcome\n'yes'", expected="yes"),
         explanation("It always runs."),
-        code(
-            "late", "word = 'x'\nprint('waited')", wait=wait("^{word}$", "cat flag", line="print")
-        ),
-        code("early", "print('waited')  # for a file", wait=wait("x", "cat flag")),
+        code("late", "word = 'x'\nprint('waited')"),
+        code("early", "print('waited')  # for a file"),
         code("ask3", "%%ask\nWhich colour?\n- red\n- blue"),
         code("colour", "!cat colour"),
         code("outcome3", "%%outcome\noutput.strip()", expected="red"),

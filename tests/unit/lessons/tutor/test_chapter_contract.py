@@ -14,7 +14,7 @@ from labkit.lessons.outline.lesson import Gap, other_engines_note, read_lesson
 from labkit.lessons.tutor.attempt import Attempt
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.lessons.tutor.needs import describe_need
-from labkit.lessons.tutor.upgrade import upgrade_lesson
+from labkit.lessons.tutor.outdated import refuse_checks_in_metadata
 from labkit.lessons.tutor.waits import with_waits
 from labkit.records.course.course_directory import course_files
 from labkit.records.course.files import chapter_document, chapter_path
@@ -48,7 +48,9 @@ def as_python(code):
 @each_chapter
 def test_no_code_that_judges_is_in_the_notebook(number):
     document = chapter_document(number)
-    for step in upgrade_lesson(read_lesson(number, document), document).steps:
+    lesson = read_lesson(number, document)
+    refuse_checks_in_metadata(lesson, document, number)
+    for step in lesson.steps:
         assert (step.outcome, step.waits) == ("", ()), step.id
         assert step.gap is None or step.gap == Gap(step.gap.text), step.id
 
