@@ -38,7 +38,7 @@ class _Loaded:
         from labkit.practice.exam.cell_stage import ExamCells
 
         self.session = KernelSession()
-        self.shell_escapes = ShellEscapes()
+        self.shell_escapes = ShellEscapes(shell)
         self.exam_cells = ExamCells()
         self.bare_lines = BareLines(shell)
         self.exercise_setup = ExerciseSetup(shell)
@@ -128,7 +128,7 @@ def load_ipython_extension(ipython: InteractiveShell) -> None:
     for stage in (loaded.exam_cells, loaded.bare_lines, loaded.shell_escapes, CellAdvice()):
         pipeline_of(ipython).add(stage)
     loaded.exam_cells.start_cell(CellRun.of(ipython))  # the cell that loads labkit counts too
-    loaded.shell_escapes.install(ipython)
+    loaded.shell_escapes.install()
     loaded.update_watcher.install()
     loaded.kernel_lab.install()
     loaded.matcher = completion.install(ipython, loaded.notebook)
@@ -136,7 +136,7 @@ def load_ipython_extension(ipython: InteractiveShell) -> None:
     # A grader that starts thousands of kernels needs a daemon only if a cell uses one.
     # A lesson that is about to get a lab of its own must not start the learner's.
     may_change_lab = is_unattended(ipython) or loaded.exercise_setup.asks_for_lab()
-    if os.environ.get("LABKIT_START") != "on-demand" and not may_change_lab:
+    if os.getenv("LABKIT_START") != "on-demand" and not may_change_lab:
         loaded.session.start_in_background()
     from labkit.base.version import __version__
 
@@ -157,7 +157,7 @@ def unload_ipython_extension(ipython: InteractiveShell) -> None:
     pipeline, cell = pipeline_of(ipython), CellRun.of(ipython)
     pipeline.remove(Slot.EXAM, Slot.BARE_LINES, Slot.SHELL_ESCAPES, Slot.ADVICE, Slot.VISIT)
     loaded.exam_cells.finish_cell(cell)
-    loaded.shell_escapes.uninstall(ipython)
+    loaded.shell_escapes.uninstall()
     loaded.update_watcher.uninstall()
     loaded.kernel_lab.end_visit()
     loaded.exercise_setup.uninstall()

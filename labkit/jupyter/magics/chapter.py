@@ -285,8 +285,8 @@ def leave(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) 
 
     if words[:1] == ["exercise"]:
         return _leave_exercise(words[1:], surface)
-    number = words[0].zfill(2) if words else os.environ.get(CHAPTER_VARIABLE)
-    number = number or os.environ.get(_LEFT_VARIABLE)  # the last cell, run twice
+    number = words[0].zfill(2) if words else os.getenv(CHAPTER_VARIABLE)
+    number = number or os.getenv(_LEFT_VARIABLE)  # the last cell, run twice
     if not number:
         raise InvalidParameter("no chapter was begun here", hint="%lab leave 01")
     views = sys.modules.get("labkit.views.common.base")
@@ -338,9 +338,9 @@ def _forget_removed_node() -> None:
     from labkit.client.endpoint import read_contexts
     from labkit.client.node_contexts import node_contexts
 
-    if os.environ.get("DOCKER_CONTEXT") not in ("default", *node_contexts(), *read_contexts()):
+    if os.getenv("DOCKER_CONTEXT") not in ("default", *node_contexts(), *read_contexts()):
         os.environ.pop("DOCKER_CONTEXT", None)
-    socket = os.environ.get("DOCKER_HOST", "").removeprefix("unix://")
+    socket = os.getenv("DOCKER_HOST", "").removeprefix("unix://")
     if socket.startswith(f"{LabPaths.from_environment().run}/nodes/") and not os.path.exists(
         socket
     ):

@@ -5,13 +5,13 @@ Otherwise their variables would be lost when the line's shell exits.
 
 from __future__ import annotations
 
-import os
 import re
 import shlex
 import subprocess
 import sys
 
 from labkit.client.endpoint import chosen_host
+from labkit.lessons.cells.kernel_selection import set_variables
 
 _EVAL = re.compile(r"""\s*eval\s+"?(?:\$\(|`)\s*([^()`;|&]+)[)`]"?\s*(?:#.*)?""")
 _PRINTS_VARIABLES = re.compile(r"(docker-machine|labkit)\s+env\b|(minikube|labkit)\s.*docker-env")
@@ -42,13 +42,13 @@ def switch_engine(command: str) -> int:
     if not statements:
         print(f"{result.stdout}{command} printed no variables for sh.", file=sys.stderr)
         return 1
+    changes: dict[str, str | None] = {}
     for verb, operands in statements:
         for operand in shlex.split(operands):
             name, _, value = operand.partition("=")
-            if name in _ENGINE_VARIABLES and verb == "export":
-                os.environ[name] = value
-            elif name in _ENGINE_VARIABLES:
-                os.environ.pop(name, None)
+            if name in _ENGINE_VARIABLES:
+                changes[name] = value if verb == "export" else None
+    set_variables(changes)
     if host := chosen_host():
         print(f"This notebook now uses the engine at {host}. To return: %env DOCKER_HOST=")
     else:

@@ -408,7 +408,7 @@ def _save_notebook(
                     return path
         return None
 
-    if os.environ.get(SERVER_VARIABLE):
+    if os.getenv(SERVER_VARIABLE):
         wait_until(lambda: saved_file() is not None, _SAVE_TIMEOUT_S, every_s=0.05)
     return saved_file()
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import ast
 import json
-import os
 import re
 import sys
 from collections.abc import Mapping
@@ -20,6 +19,7 @@ from typing import TYPE_CHECKING
 from labkit.base.files.stored_file import replace_file
 from labkit.client.inherited import chosen_environment
 from labkit.client.lesson_variables import record_variables
+from labkit.lessons.cells.kernel_selection import set_variables
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
@@ -86,7 +86,7 @@ class SavedNames:
     def restore(self) -> None:
         """Define the recorded names, except those that the shell has."""
         names, namespace = self._read(), self._shell.user_ns
-        os.environ.update(names["environment"])
+        set_variables(names["environment"])
         for name, text in names["variables"].items():
             with suppress(SyntaxError, ValueError):  # such as a list of objects
                 namespace.setdefault(name, ast.literal_eval(text))

@@ -11,11 +11,13 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError
 from labkit.client import ownership
 from labkit.client.lesson_labs import select
 from labkit.jupyter.magics.exercise_names import SavedNames
 from labkit.lessons.cells import upgrade
+from labkit.lessons.cells.kernel_selection import set_variables
 from labkit.lessons.cells.lesson_targets import begin_lesson
 from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
 from labkit.lessons.cells.rejection import CellRejectedError
@@ -42,7 +44,7 @@ def _exercise_here() -> Path | None:
     """Return the directory with the checks of the exercise that this notebook belongs to."""
     try:
         here = Path.cwd()
-        for folder in (Path(os.environ.get("LABKIT_EXERCISE", "")).absolute(), here):
+        for folder in (Path(os.getenv("LABKIT_EXERCISE", "")).absolute(), here):
             if (folder / "exercise.toml").is_file() or (
                 (folder / "checks.py").is_file() and (folder / f"{folder.name}.ipynb").is_file()
             ):
@@ -137,7 +139,7 @@ class ExerciseSetup(Stage):
             )
         else:
             folder = find_exercise(name)
-            os.environ["LABKIT_EXERCISE"] = str(folder)
+            set_variables({"LABKIT_EXERCISE": str(folder)})
             self._read(folder)
             self.install()
 
@@ -232,7 +234,7 @@ class ExerciseSetup(Stage):
         """Return whether a kernel that gets no lab of its own here still runs an exercise."""
         if self._pipeline.mode == "grader" or is_nbgrader_running():
             return True
-        name = Path(os.environ.get("JPY_SESSION_NAME", "")).name
+        name = Path(os.getenv("JPY_SESSION_NAME", "")).name
         return bool(self.history and (not name or self.history.exercise in name))
 
     def uninstall(self) -> None:
@@ -254,7 +256,7 @@ class ExerciseSetup(Stage):
         except LabkitError as error:
             cell.rejection = CellRejectedError.of(error)
             return
-        self._running = self._running or (cell.source, dict(os.environ), bool(grade_id))
+        self._running = self._running or (cell.source, dict(ENVIRONMENT), bool(grade_id))
         if grade_id:
             from labkit.jupyter.magics.chapter import require_names
             from labkit.jupyter.magics.course_images import fetch_images

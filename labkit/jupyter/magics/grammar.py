@@ -25,6 +25,7 @@ import shlex
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.jupyter.magics.expressions import as_words, fill, first_expression, follow_attributes
 from labkit.jupyter.magics.quotes import GrammarError, closing_parenthesis, open_quote
 
@@ -74,7 +75,7 @@ def parse(
     `namespace` holds the notebook's variables, `run` returns the output of the command inside
     `$(…)`, `environ` defaults to the process environment. Raises GrammarError.
     """
-    reader = _Reader(text, namespace or {}, run, os.environ if environ is None else environ)
+    reader = _Reader(text, namespace or {}, run, ENVIRONMENT if environ is None else environ)
     line = reader.line()
     return replace(line, unfilled=reader.unfilled)
 

@@ -86,7 +86,7 @@ class KernelLab(Stage):
         if not is_attended(self._shell):
             return
         lab_selection.record_last_cell()
-        notebook = Path(os.environ.get("JPY_SESSION_NAME", "")).name
+        notebook = Path(os.getenv("JPY_SESSION_NAME", "")).name
         if self.is_visiting and (notebook, self._visited) != (DRILL_NOTEBOOK, PRACTICE):
             _show_note(
                 f"This notebook uses {title_of(self._visited)}. "

@@ -26,6 +26,7 @@ from labkit.jupyter.magics.outdated_kernel import RESTART_ADVICE, is_outdated
 from labkit.jupyter.magics.results import Lines, Rows
 from labkit.jupyter.magics.session import KernelSession
 from labkit.jupyter.magics.surface import NotebookSurface
+from labkit.lessons.cells.kernel_selection import set_variables
 from labkit.lessons.cells.lesson_targets import follow_choice
 from labkit.lessons.cells.pipeline import Pipeline, pipeline_of
 from labkit.lessons.cells.statuses import report_status, running_magic
@@ -99,7 +100,7 @@ class NotebookKernel:
         """Read a line with this notebook's variables and commands."""
         self.words = ()
         with contextlib.suppress(FileNotFoundError):
-            os.environ["PWD"] = os.getcwd()  # as a shell does after `cd`
+            set_variables({"PWD": os.getcwd()})  # as a shell does after `cd`
         line = parse(text, namespace=self.namespace, run=self.substitute)
         self.words, self._unfilled = line.words, line.unfilled
         return line

@@ -74,7 +74,7 @@ class _FirstCells(Stage):
 
     def _chapter_of_cell(self, cell_id: str) -> str:
         """Return the number of the chapter in whose notebook a cell is, or ""."""
-        name = self._shell.user_ns.get("__vsc_ipynb_file__") or os.environ.get("JPY_SESSION_NAME")
+        name = self._shell.user_ns.get("__vsc_ipynb_file__") or os.getenv("JPY_SESSION_NAME")
         numbers = set()
         with suppress(OSError):
             directory = self._entry.notebook_directory()

@@ -23,6 +23,7 @@ from shlex import quote
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError, NotFound
 from labkit.base.lab.relayed_ports import relayed_port
 from labkit.base.polling import wait_until
@@ -285,7 +286,7 @@ def _for_browser(port: int, host: str) -> tuple[str, str]:
         server = find_server()
     except (LabkitError, ImportError):
         server = None
-    is_remote = "JUPYTERHUB_SERVICE_PREFIX" in os.environ or (
+    is_remote = "JUPYTERHUB_SERVICE_PREFIX" in ENVIRONMENT or (
         server is not None and server.is_public
     )
     if server is None or not is_remote:

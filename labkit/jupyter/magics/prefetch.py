@@ -33,7 +33,7 @@ _DELAY_S = 15
 
 def start_prefetch(names: Sequence[str], directory: Path) -> None:
     """Start a process that caches images of the course in `directory`, and ends with this one."""
-    if not names or os.environ.get(_SETTING) == "off":
+    if not names or os.getenv(_SETTING) == "off":
         return
     with suppress(OSError):  # the next part then fetches its images itself
         process = subprocess.Popen(

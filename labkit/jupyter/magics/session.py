@@ -71,7 +71,7 @@ class KernelSession:
         endpoint = resolve()
         settings = (
             endpoint.fingerprint() if endpoint else LabPaths.from_environment(),
-            os.environ.get("DOCKER_API_VERSION"),
+            os.getenv("DOCKER_API_VERSION"),
         )
         with self._lock:
             if self._client is None or settings != self._client_settings:

@@ -14,7 +14,7 @@ import shlex
 import shutil
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from functools import wraps
 from typing import TYPE_CHECKING, Any
 
@@ -23,6 +23,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.client import inherited
 from labkit.client.kubeconfig import chosen_kubeconfig
 from labkit.jupyter.magics.engine_switch import env_command, switch_engine
+from labkit.lessons.cells.kernel_selection import with_variables
 from labkit.lessons.cells.lesson_targets import follow_choice
 from labkit.lessons.cells.pipeline import CellRun, Slot, Stage
 
@@ -48,96 +49,92 @@ class ShellEscapes(Stage):
     slot = Slot.SHELL_ESCAPES
     sees_nested_cells = True
 
-    def __init__(self) -> None:
-        self._shell: InteractiveShell | None = None
+    def __init__(self, shell: InteractiveShell) -> None:
+        self._shell = shell
+        self._originals: dict[str, Callable[..., Any]] = {
+            name: getattr(shell, name)
+            for name in ("var_expand", "system", "system_piped", "getoutput")
+        }
         self._script_magics: dict[str, Callable[..., object]] = {}
         self._explained: set[str] = set()
 
-    def install(self, shell: InteractiveShell) -> None:
-        """Make Go templates and input work on the shell's `!` lines.
-
-        IPython reads `{{` as an escaped `{`; a template whose braces were doubled for that reason
-        still expands as before. A `!` line gets no keystrokes, so the magic runs those that wait.
-        """
-        self._shell = shell
-        expand: Callable[..., str] = shell.var_expand
-        capture: Callable[..., object] = shell.getoutput
-        run_piped: Callable[[str], object] = shell.system_piped
-        self._replaced = {
-            "var_expand": expand,
-            "system": shell.system,
-            "system_piped": run_piped,
-            "getoutput": capture,
-        }
-
-        def system_piped(cmd: str) -> None:
-            expanded = shell.var_expand(cmd, depth=1)
-            with _without_expansion(shell):
-                if _CLIENT.search(expanded) and not expanded.rstrip().endswith("&"):
-                    _run_client(shell, expanded)
-                else:
-                    run_piped(expanded)
-
-        # A terminal's shell, and the grader's, have a `system` of their own.
-        run: Callable[[str], object] = system_piped if shell.system == run_piped else shell.system
-
-        def system(cmd: str) -> Any:
-            follow_choice(shell)
-            program, _, line = cmd.strip().partition(" ")
-            if program in ("docker", "kubectl") and _waits_for_input(program, line):
-                if not _own_programs(LabPaths.from_environment()).get(program):
-                    return shell.run_line_magic(program, line)
-                print(f"!{program} cannot read what you type: use a terminal.", file=sys.stderr)
-                cmd = f"</dev/null {cmd}"
-            # `run` would expand the variables of this frame instead of the cell's.
-            expanded = shell.var_expand(cmd, depth=1)
-            if command := env_command(expanded):
-                shell.user_ns["_exit_code"] = switch_engine(command)
-                return None
-            try:
-                with _without_expansion(shell), self._lab_environment(expanded):
-                    run(_with_lab_clients(expanded))
-            except UnboundLocalError as error:
-                # IPython's handler of an interrupt fails if the command has not started yet.
-                if isinstance(error.__context__, KeyboardInterrupt):
-                    raise error.__context__ from None
-                raise
-            if shell.user_ns.get("_exit_code"):
-                _advise(expanded)
-            return None
-
-        def getoutput(cmd: str, split: bool = True, depth: int = 0) -> object:
-            follow_choice(shell)
-            with self._lab_environment(cmd):
-                return capture(cmd, split, depth + 1)
-
-        def mask(option: re.Match[str]) -> str:
-            return _ACTION.sub(lambda action: action[0].translate(_MASK), option[0])
-
-        def var_expand(cmd: str, depth: int = 0, **options: Any) -> str:
-            if re.search(r"\b(docker|kubectl)\b", cmd):
-                from labkit.jupyter.magics.grammar import without_escapes
-
-                cmd = _TEMPLATE_OPTION.sub(mask, without_escapes(cmd))
-            return str(expand(cmd, depth + 1, **options)).translate(_UNMASK)
-
-        _set_methods(shell, var_expand=var_expand, system=system)
-        _set_methods(shell, system_piped=system_piped, getoutput=getoutput)
+    def install(self) -> None:
+        """Make Go templates and input work on the shell's `!` lines."""
+        shell = self._shell
+        _set_methods(shell, var_expand=self._var_expand, system=self._system)
+        _set_methods(shell, system_piped=self._system_piped, getoutput=self._getoutput)
         for name in _SCRIPT_MAGICS:
             if magic := shell.find_cell_magic(name):
                 self._script_magics[name] = magic
                 shell.register_magic_function(self._with_lab_environment(magic), "cell", name)
 
-    def uninstall(self, shell: InteractiveShell) -> None:
+    def uninstall(self) -> None:
         """Undo `install`."""
-        _set_methods(shell, **self._replaced)
+        _set_methods(self._shell, **self._originals)
         for name, magic in self._script_magics.items():
-            shell.register_magic_function(magic, "cell", name)
+            self._shell.register_magic_function(magic, "cell", name)
 
     def start_cell(self, _cell: CellRun) -> None:
         """Follow the engine and the cluster that the learner has chosen meanwhile."""
-        if self._shell is not None:
-            follow_choice(self._shell)
+        follow_choice(self._shell)
+
+    def _var_expand(self, cmd: str, depth: int = 0, **options: Any) -> str:
+        """Expand a line's variables, and leave its Go templates as they are.
+
+        IPython reads `{{` as an escaped `{`; a template whose braces were doubled for that reason
+        still expands as before.
+        """
+        if re.search(r"\b(docker|kubectl)\b", cmd):
+            from labkit.jupyter.magics.grammar import without_escapes
+
+            cmd = _TEMPLATE_OPTION.sub(_mask_actions, without_escapes(cmd))
+        return str(self._originals["var_expand"](cmd, depth + 1, **options)).translate(_UNMASK)
+
+    def _system(self, cmd: str) -> Any:
+        """Run a `!` line. It gets no keystrokes, so the magic runs a command that waits for one."""
+        shell = self._shell
+        follow_choice(shell)
+        program, _, line = cmd.strip().partition(" ")
+        if program in ("docker", "kubectl") and _waits_for_input(program, line):
+            if not _own_programs(LabPaths.from_environment()).get(program):
+                return shell.run_line_magic(program, line)
+            print(f"!{program} cannot read what you type: use a terminal.", file=sys.stderr)
+            cmd = f"</dev/null {cmd}"
+        # IPython would expand the variables of this frame instead of the cell's.
+        expanded = shell.var_expand(cmd, depth=1)
+        if command := env_command(expanded):
+            shell.user_ns["_exit_code"] = switch_engine(command)
+        else:
+            self._run_expanded(expanded)
+        return None
+
+    def _run_expanded(self, command: str) -> None:
+        run = self._originals["system"]
+        if run == self._originals["system_piped"]:  # a terminal's and the grader's have their own
+            run = self._system_piped
+        try:
+            with _without_expansion(self._shell), self._lab_environment(command):
+                run(_with_lab_clients(command))
+        except UnboundLocalError as error:
+            # IPython's handler of an interrupt fails if the command has not started yet.
+            if isinstance(error.__context__, KeyboardInterrupt):
+                raise error.__context__ from None
+            raise
+        if self._shell.user_ns.get("_exit_code"):
+            _advise(command)
+
+    def _system_piped(self, cmd: str) -> None:
+        expanded = self._shell.var_expand(cmd, depth=1)
+        with _without_expansion(self._shell):
+            if _CLIENT.search(expanded) and not expanded.rstrip().endswith("&"):
+                _run_client(self._shell, expanded)
+            else:
+                self._originals["system_piped"](expanded)
+
+    def _getoutput(self, cmd: str, split: bool = True, depth: int = 0) -> object:
+        follow_choice(self._shell)
+        with self._lab_environment(cmd):
+            return self._originals["getoutput"](cmd, split, depth + 1)
 
     def _with_lab_environment(self, magic: Callable[..., object]) -> Callable[..., object]:
         @wraps(magic)
@@ -147,8 +144,7 @@ class ShellEscapes(Stage):
 
         return run_script
 
-    @contextmanager
-    def _lab_environment(self, command: str) -> Iterator[None]:
+    def _lab_environment(self, command: str) -> AbstractContextManager[None]:
         """Put the lab's clients on PATH, and set the variables for other clients."""
         from labkit.commands.lab.shell import wrappers_without
 
@@ -156,7 +152,7 @@ class ShellEscapes(Stage):
         try:
             own = _own_programs(paths)
             variables = _variables(paths, own)
-            path = f"{wrappers_without(own)}{os.pathsep}{os.environ.get('PATH', os.defpath)}"
+            path = f"{wrappers_without(own)}{os.pathsep}{os.getenv('PATH', os.defpath)}"
             changes = {name: value for name, value in variables.items() if not os.getenv(name)}
             changes["PATH"] = path
         except (LabkitError, OSError):
@@ -166,14 +162,11 @@ class ShellEscapes(Stage):
             if notice and is_named and notice not in self._explained:
                 self._explained.add(notice)
                 print(notice, file=sys.stderr)
-        before = {name: os.environ[name] for name in changes if name in os.environ}
-        os.environ.update(changes)
-        try:
-            yield
-        finally:
-            for name in changes.keys() - before.keys():
-                os.environ.pop(name, None)
-            os.environ.update(before)
+        return with_variables(changes)
+
+
+def _mask_actions(option: re.Match[str]) -> str:
+    return _ACTION.sub(lambda action: action[0].translate(_MASK), option[0])
 
 
 @contextmanager

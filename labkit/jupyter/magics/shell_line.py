@@ -30,7 +30,7 @@ def run_shell_line(command: str) -> int:
 
     Raises Interrupted after an interrupted line has ended.
     """
-    shell = shutil.which(os.environ.get("SHELL", "sh")) or "/bin/sh"
+    shell = shutil.which(os.getenv("SHELL", "sh")) or "/bin/sh"
     reader, terminal = os.openpty()
     surface, interrupts = NotebookSurface(), 0
     try:

@@ -28,6 +28,7 @@ from labkit.jupyter.magics.layers import LayerBars, StepBar
 from labkit.jupyter.magics.results import Lines, Rows
 from labkit.jupyter.magics.stream import BoundedText
 from labkit.jupyter.magics.tables import table_html
+from labkit.lessons.cells.kernel_selection import set_variables
 from labkit.lessons.cells.statuses import hold_advice
 from labkit.records.exam_journal import STEP_VARIABLE, note
 from labkit.records.grader_mode import is_grading
@@ -366,7 +367,7 @@ class NotebookSurface(Surface):
         from labkit.commands.compose.invocation import CELL_VARIABLE
 
         if len(text) < _LONGEST_VARIABLE:
-            os.environ[CELL_VARIABLE] = text
+            set_variables({CELL_VARIABLE: text})
 
     @property
     def shows_colour(self) -> bool:
@@ -420,7 +421,7 @@ class NotebookSurface(Surface):
         is_confirmation = reply.strip().lower() in ("y", "yes", "n", "no", "")
         if shell is not None and hasattr(shell, "kernel") and is_confirmation:
             self.save_with_output({"question": question, "reply": reply})
-            note("reply", os.environ.get(STEP_VARIABLE), question=question, reply=reply)
+            note("reply", os.getenv(STEP_VARIABLE), question=question, reply=reply)
         return reply
 
     def _ask(self, question: str, flag: str, read: Callable[[str], str]) -> str:

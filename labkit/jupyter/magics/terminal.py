@@ -100,7 +100,7 @@ class JupyterServer:
 
 def find_server() -> JupyterServer | None:
     """Return the Jupyter server that started this kernel, read from its runtime file."""
-    pid = os.environ.get("JPY_PARENT_PID", "")
+    pid = os.getenv("JPY_PARENT_PID", "")
     if not pid.isdecimal():
         return None
     from jupyter_core.paths import jupyter_runtime_dir
@@ -113,7 +113,7 @@ def find_server() -> JupyterServer | None:
             int(server_info["port"]),
             str(server_info["base_url"]),
             # Under JupyterHub the token is the Hub's, and the server's environment has it.
-            str(server_info.get("token") or os.environ.get("JUPYTERHUB_API_TOKEN") or ""),
+            str(server_info.get("token") or os.getenv("JUPYTERHUB_API_TOKEN") or ""),
             bool(server_info.get("secure")),
             str(server_info.get("sock") or ""),
             host not in ("127.0.0.1", "localhost", "::1"),
@@ -219,7 +219,7 @@ def _create_session(
         "cwd": os.getcwd(),
         # An empty value hides the server's, which this kernel may have set aside.
         "environment": {
-            name: os.environ.get(name, "")
+            name: os.getenv(name, "")
             for name in ENVIRONMENT
             if name in os.environ or name in TARGET_VARIABLES
         },

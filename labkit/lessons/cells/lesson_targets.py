@@ -76,5 +76,5 @@ def _set_by_cells(shell: InteractiveShell) -> list[str]:
     return [
         name
         for name in inherited.TARGET_VARIABLES
-        if name in cells and f"{name}={os.environ.get(name)}" not in at_start
+        if name in cells and f"{name}={os.getenv(name)}" not in at_start
     ]

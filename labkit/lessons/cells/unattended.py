@@ -14,6 +14,7 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.files.trees import check_depth
 from labkit.client.lesson_labs import select, temporary_lab
 from labkit.client.ownership.files import is_in_workdir
+from labkit.lessons.cells.kernel_selection import set_variables
 from labkit.lessons.cells.pipeline import request_part
 from labkit.records.course.course_directory import builtin_course, course_files
 from labkit.records.course.files import chapter_path
@@ -71,10 +72,10 @@ def isolate(owner: str, notebook_directory: Path) -> Path:
         # Jupyter may kill the kernel while it waits for the lab to go, so the files go first.
         stack.callback(shutil.rmtree, parent, ignore_errors=True)
         atexit.register(stack.pop_all().close)
-    os.environ["LABKIT_COURSE"] = str(course)
-    os.environ["LABKIT_ANSWERS"] = str(Path(parent, "answers.json"))
-    if "/" in (exercise := os.environ.get("LABKIT_EXERCISE", "")):
-        os.environ["LABKIT_EXERCISE"] = os.path.abspath(exercise)
+    variables = {"LABKIT_COURSE": str(course), "LABKIT_ANSWERS": str(Path(parent, "answers.json"))}
+    if "/" in (exercise := os.getenv("LABKIT_EXERCISE", "")):
+        variables["LABKIT_EXERCISE"] = os.path.abspath(exercise)
+    set_variables(variables)
     return directory
 
 

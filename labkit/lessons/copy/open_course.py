@@ -11,6 +11,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.kubeapi.programs import program_search_path
 from labkit.base.lab.paths import LabPaths
@@ -32,7 +33,7 @@ def course_folder() -> Path:
     """Return the course that the learner is taking: here, in LABKIT_COURSE, or in the last copy."""
     if course_files() != builtin_course():
         return course_files()
-    configured = os.environ.get("LABKIT_COURSE")
+    configured = os.getenv("LABKIT_COURSE")
     if configured and (Path(configured) / "notebooks").is_dir():
         return Path(configured)
     copy = current_copy()
@@ -44,9 +45,8 @@ def _folder_to_open(course: str, *, trust: bool) -> Path:
     from labkit.commands.terminal import TerminalSurface
     from labkit.lessons.copy.origin import is_own_copy, take_course, update_copy
 
-    if not course and os.environ.get("LABKIT_COURSE"):
-        configured = Path(os.environ["LABKIT_COURSE"]).resolve()
-        os.environ["LABKIT_COURSE"] = str(configured)  # kernels run in other directories
+    if not course and (directory := os.getenv("LABKIT_COURSE")):
+        configured = Path(directory).resolve()
         return configured if configured.is_dir() else builtin_course()
     path, surface = Path(course).resolve(), TerminalSurface()
     if is_course(path) and (course or load_course(path).id != load_course(builtin_course()).id):
@@ -147,7 +147,7 @@ def open_lab(paths: LabPaths, argv: Sequence[str]) -> int:
         # they get no login cookie even if a configured login keeps the base URL from being secret.
         command.append("--ServerApp.ip=127.0.0.1")
     # Without a tty Jupyter starts login shells, in which Debian's /etc/profile resets PATH.
-    settings = {"shell_command": [os.environ.get("SHELL") or shutil.which("bash") or "sh"]}
+    settings = {"shell_command": [os.getenv("SHELL") or shutil.which("bash") or "sh"]}
     command.append(f"--ServerApp.terminado_settings={settings!r}")
     if os.geteuid() == 0:
         # Jupyter refuses to run as root by default, but rootful containers need it.
@@ -155,7 +155,14 @@ def open_lab(paths: LabPaths, argv: Sequence[str]) -> int:
     # If an option is given twice, JupyterLab ignores the others too.
     given = {arg.partition("=")[0] for arg in argv if arg.startswith("--")}
     command = [word for word in command if word.partition("=")[0] not in given]
-    # `make lab` does not activate the environment, and terminals need `labkit` and its tools.
-    os.environ["PATH"] = os.pathsep.join((program_search_path(), os.path.dirname(sys.executable)))
     signal.signal(signal.SIGINT, signal.SIG_DFL)
-    os.execv(program[0], [*program, *command, *argv])
+    os.execve(program[0], [*program, *command, *argv], _server_environment())
+
+
+def _server_environment() -> dict[str, str]:
+    # `make lab` does not activate the environment, and terminals need `labkit` and its tools.
+    path = os.pathsep.join((program_search_path(), os.path.dirname(sys.executable)))
+    environment = {**ENVIRONMENT, "PATH": path}
+    if course := os.getenv("LABKIT_COURSE"):  # kernels run in other directories
+        environment["LABKIT_COURSE"] = str(Path(course).resolve())
+    return environment

@@ -74,7 +74,7 @@ def _text(path: Path) -> str:
 def _compose_texts(line: CommandLine) -> list[str]:
     """Return the Compose files of a command, and the files that those name."""
     chosen = [*line.values("file"), *line.values("compose-file")]
-    chosen = chosen or list(filter(None, os.environ.get("COMPOSE_FILE", "").split(os.pathsep)))
+    chosen = chosen or list(filter(None, os.getenv("COMPOSE_FILE", "").split(os.pathsep)))
     pending = [Path(name).absolute() for name in chosen]
     directory = Path(line.flags.get("project-directory") or ".").absolute()
     for parent in (directory, *directory.parents):

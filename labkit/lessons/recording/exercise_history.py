@@ -64,7 +64,7 @@ def notebook_file(exercise: str, shell: InteractiveShell | None = None) -> str:
     path = str(shell.user_ns.get(VS_CODE_FILE, "")) if shell else ""
     if path.endswith(".ipynb"):
         return path
-    name = Path(os.environ.get("JPY_SESSION_NAME", "")).name
+    name = Path(os.getenv("JPY_SESSION_NAME", "")).name
     return name if name.endswith(".ipynb") and Path(name).is_file() else f"{exercise}.ipynb"
 
 

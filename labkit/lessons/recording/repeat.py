@@ -22,9 +22,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.polling import wait_until
 from labkit.client.ownership.files import stamp
+from labkit.lessons.cells.kernel_selection import with_variables
 from labkit.lessons.checks.state.inventory import selected_engines, selected_inventory
 from labkit.lessons.recording.capture import INTERRUPTED
 from labkit.lessons.recording.exported_manifests import portable_data
@@ -65,11 +67,8 @@ def as_typed(
             if not is_disposable(Path.cwd()):
                 stack.enter_context(_in_a_copy())
             stack.enter_context(_changed(changes, executables, absent))
-        for name, value in (environment or {}).items():
-            if name in os.environ:
-                stack.callback(os.environ.update, {name: os.environ[name]})
-            stack.callback(os.environ.pop, name, None)
-            os.environ[name] = os.fsdecode(value)
+        variables = {name: os.fsdecode(value) for name, value in (environment or {}).items()}
+        stack.enter_context(with_variables(variables))
         os.makedirs(cwd, exist_ok=True)
         with chdir(cwd):
             yield
@@ -264,7 +263,7 @@ def command(
         process = subprocess.Popen(
             [sys.executable, "-P", "-m", *module, *args],
             cwd=cwd,
-            env={**os.environ, **(environment or {})},
+            env={**ENVIRONMENT, **(environment or {})},
             stdin=terminal if keys else piped,
             stdout=terminal if keys else output,
             stderr=output,

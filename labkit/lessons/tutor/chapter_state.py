@@ -37,6 +37,7 @@ from labkit.client.ownership import files, removal
 from labkit.client.ownership.actor import CHAPTER_VARIABLE
 from labkit.client.targets.selection import selected_engine
 from labkit.lessons.cells.execution import execute, extension_of, hidden
+from labkit.lessons.cells.kernel_selection import set_variables
 from labkit.lessons.cells.lesson_entry import entry_of
 from labkit.lessons.outline.lesson import Lesson, Part, Step, without_task_label
 from labkit.lessons.progress.store import parts_done, steps_done
@@ -168,7 +169,7 @@ class ChapterState:
 
     def announce(self) -> None:
         """Run `%lab chapter`, which says where the chapter runs, unless it has run already."""
-        if os.environ.get(CHAPTER_VARIABLE) != self.lesson.number:
+        if os.getenv(CHAPTER_VARIABLE) != self.lesson.number:
             self.shell.run_line_magic("lab", f"chapter {self.lesson.number}")
 
     def run_preamble(self, part: Part) -> None:
@@ -230,10 +231,7 @@ class ChapterState:
         """Stop the chapter's background jobs, and point the clients where they pointed before."""
         while self._jobs:
             self._jobs.pop().stop()
-        for name, value in self._original_variables.items():
-            os.environ.pop(name, None)
-            if value is not None:
-                os.environ[name] = value
+        set_variables(self._original_variables)
         self._original_variables.clear()
         self._seen_variables = _client_variables()
 
@@ -270,7 +268,7 @@ class ChapterState:
             self.shell.user_ns.update(self.journal.variables)
             for name, text in self.journal.outputs.items():
                 self.shell.user_ns[name] = extension_of(self.shell).output_type(text)
-            os.environ.update(self.journal.environment)
+            set_variables(self.journal.environment)
             self.note_kernel_changes(by_chapter=True)
         self._journal_stamp = stamp
 

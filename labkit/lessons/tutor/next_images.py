@@ -44,7 +44,7 @@ def _images_up_to(lesson: Lesson, last: Part) -> list[str]:
 
 def prepare_next_images(state: ChapterState, number: int) -> None:
     """Start to fetch what follows part `number`, if a person takes it in the lesson's own lab."""
-    is_in_editor = os.environ.get(SERVER_VARIABLE) or in_vs_code()
+    is_in_editor = os.getenv(SERVER_VARIABLE) or in_vs_code()
     if not (is_in_editor and is_attended(state.shell) and state.entry.lab):
         return
     with suppress(LabkitError, OSError):  # a fault in the next chapter must not stop this one

@@ -261,7 +261,7 @@ def test_jupyterlab_binds_to_127_0_0_1_unless_an_ip_is_given(
     monkeypatch.setenv("LABKIT_COURSE", str(tmp_path))
     monkeypatch.setattr("labkit.client.ensure_daemon", lambda paths: paths)
     became = []
-    monkeypatch.setattr("os.execv", lambda program, args: became.append(args))
+    monkeypatch.setattr("os.execve", lambda program, args, env: became.append(args))
     open_lab(own_lab, [])
     assert "--ServerApp.ip=127.0.0.1" in became[0]
     assert any("shell_command" in arg for arg in became[0])  # a login shell would reset PATH

@@ -128,65 +128,104 @@ def _items(docker: BoundedHttpClient, lab: BoundedHttpClient) -> Iterator[Item]:
 
 def _engine_items(engine: BoundedHttpClient, place: str) -> Iterator[Item]:
     """Yield an engine's objects. A node's `place` is part of the kind: an ID works only there."""
-    mounted: dict[str, str] = {}
+    mount_points: dict[str, str] = {}
     for container in engine.get("/containers/json", {"all": "1"}):
-        name, labels = container["Names"][0].lstrip("/"), container.get("Labels") or {}
-        is_managed = not _CONTROLLED.isdisjoint(labels)
-        group = ""
-        if is_managed:  # the name holds a random ID, and a task's slot may be on another node
-            part = labels.get("io.kubernetes.container.name", "")
-            service = labels.get("com.docker.swarm.service.name", "")
-            group = f"{part} {container['Image']}" if part else service
-        elif _GENERATED_NAME.fullmatch(name):
-            group = f"{container['Image']} {container['Command']}"
-        mounts = [mount for mount in container.get("Mounts") or () if mount.get("Name")]
-        mounted |= {mount["Name"]: f"{group or name}:{mount['Destination']}" for mount in mounts}
-        networks = sorted((container.get("NetworkSettings") or {}).get("Networks") or ())
-        volumes = tuple(mount["Name"] for mount in mounts)
-        created, version = str(container["Created"]), _digest(name, networks)
-        kind = f"container{place}"
-        binds = tuple(m["Source"] for m in container.get("Mounts") or () if m.get("Type") == "bind")
-        item = Item(kind, container["Id"], name, group, created, version, is_managed, volumes)
-        yield item._replace(binds=binds)
+        item = _container_item(container, place)
+        for mount in container.get("Mounts") or ():
+            if mount.get("Name"):
+                mount_points[mount["Name"]] = f"{item.group or item.name}:{mount['Destination']}"
+        yield item
     for volume in engine.get("/volumes")["Volumes"] or ():
-        name, created = volume["Name"], volume.get("CreatedAt", "")
-        if re.fullmatch(r"[0-9a-f]{64}", name):
-            # `-v NAME:PATH` creates a volume of any name, such as one from a classmate's lab.
-            is_generated = "com.docker.volume.anonymous" in (volume.get("Labels") or {})
-            group = mounted.get(name, UNUSED) if is_generated else ""
-            yield Item(f"volume{place}", name, "", group, created, is_managed=True)
-        else:
-            yield Item("volume", f"volume {name} {created}", name, is_managed=bool(place))
+        yield _volume_item(volume, place, mount_points)
     for network in engine.get("/networks"):
-        name, kind = network["Name"], "network" + place * (network.get("Scope") != "swarm")
-        yield Item(kind, network["Id"], name, is_managed=bool(place) or name in _BUILT_IN)
+        kind = "network" if network.get("Scope") == "swarm" else f"network{place}"
+        is_managed = bool(place) or network["Name"] in _BUILT_IN
+        yield Item(kind=kind, id=network["Id"], name=network["Name"], is_managed=is_managed)
     for image in engine.get("/images/json"):
-        tags = sorted(tag for tag in image.get("RepoTags") or () if tag != "<none>:<none>")
-        if tags:
-            identifier = image["Id"].removeprefix("sha256:")
-            is_pulled = bool(image.get("RepoDigests")) or tags[0].startswith(_SANDBOX_IMAGE)
-            is_managed = is_pulled or bool(place)
-            yield Item("image", identifier, tags[0], version=_digest(tags), is_managed=is_managed)
-            for reference in image.get("RepoDigests") or ():
-                # A registry's port may differ in another lab.
-                name = " ".join(re.sub(r":\d+/", "/", tag) for tag in tags)
-                yield Item("digest", reference.rpartition(":")[2], name, is_managed=True)
+        yield from _image_items(image, place)
+
+
+def _container_item(container: dict[str, Any], place: str) -> Item:
+    name, labels = container["Names"][0].lstrip("/"), container.get("Labels") or {}
+    is_managed = not _CONTROLLED.isdisjoint(labels)
+    group = ""
+    if is_managed:  # the name holds a random ID, and a task's slot may be on another node
+        name_in_pod = labels.get("io.kubernetes.container.name", "")
+        service = labels.get("com.docker.swarm.service.name", "")
+        group = f"{name_in_pod} {container['Image']}" if name_in_pod else service
+    elif _GENERATED_NAME.fullmatch(name):
+        group = f"{container['Image']} {container['Command']}"
+    mounts = container.get("Mounts") or ()
+    networks = sorted((container.get("NetworkSettings") or {}).get("Networks") or ())
+    return Item(
+        kind=f"container{place}",
+        id=container["Id"],
+        name=name,
+        group=group,
+        created=str(container["Created"]),
+        version=_digest(name, networks),
+        is_managed=is_managed,
+        volumes=tuple(mount["Name"] for mount in mounts if mount.get("Name")),
+        binds=tuple(mount["Source"] for mount in mounts if mount.get("Type") == "bind"),
+    )
+
+
+def _volume_item(volume: dict[str, Any], place: str, mount_points: dict[str, str]) -> Item:
+    """Return a volume's item. An anonymous one is described by where a container mounts it."""
+    name, created = volume["Name"], volume.get("CreatedAt", "")
+    if not re.fullmatch(r"[0-9a-f]{64}", name):
+        return Item(kind="volume", id=f"volume {name} {created}", name=name, is_managed=bool(place))
+    # `-v NAME:PATH` creates a volume of any name, such as one from a classmate's lab.
+    is_generated = "com.docker.volume.anonymous" in (volume.get("Labels") or {})
+    group = mount_points.get(name, UNUSED) if is_generated else ""
+    return Item(
+        kind=f"volume{place}", id=name, name="", group=group, created=created, is_managed=True
+    )
+
+
+def _image_items(image: dict[str, Any], place: str) -> Iterator[Item]:
+    """Yield a tagged image, and its digest in each registry."""
+    tags = sorted(tag for tag in image.get("RepoTags") or () if tag != "<none>:<none>")
+    if not tags:
+        return
+    references = image.get("RepoDigests") or ()
+    is_pulled = bool(references) or tags[0].startswith(_SANDBOX_IMAGE)
+    yield Item(
+        kind="image",
+        id=image["Id"].removeprefix("sha256:"),
+        name=tags[0],
+        version=_digest(tags),
+        is_managed=is_pulled or bool(place),
+    )
+    # A registry's port may differ in another lab.
+    name = " ".join(re.sub(r":\d+/", "/", tag) for tag in tags)
+    for reference in references:
+        yield Item(kind="digest", id=reference.rpartition(":")[2], name=name, is_managed=True)
 
 
 def _swarm_items(manager: BoundedHttpClient, host_id: str | None) -> Iterator[Item]:
     for role, token in manager.get("/swarm")["JoinTokens"].items():
-        yield Item("token", token, role, is_managed=True)
+        yield Item(kind="token", id=token, name=role, is_managed=True)
     names = {}
     for kind in ("node", "service", "secret", "config"):
         for value in manager.get(f"/{kind}s"):
             name = value.get("Description", {}).get("Hostname") or value["Spec"].get("Name", "")
             group = LAB_HOST if value["ID"] == host_id else ""
             names[value["ID"]] = group or name
-            yield Item(kind, value["ID"], name, group, version=_digest(value["Spec"]))
+            yield Item(
+                kind=kind, id=value["ID"], name=name, group=group, version=_digest(value["Spec"])
+            )
     for task in manager.get("/tasks"):
         slot = task.get("Slot") or names.get(task.get("NodeID"))
         group = f"{names.get(task['ServiceID'])}.{slot}"
-        yield Item("task", task["ID"], "", group, task["CreatedAt"], is_managed=True)
+        yield Item(
+            kind="task",
+            id=task["ID"],
+            name="",
+            group=group,
+            created=task["CreatedAt"],
+            is_managed=True,
+        )
 
 
 def _kube_item(resource: str, value: dict[str, Any]) -> Item:
@@ -200,11 +239,11 @@ def _kube_item(resource: str, value: dict[str, Any]) -> Item:
     is_managed = bool(metadata.get("ownerReferences")) or name in _BUILT_IN
     spec = None if resource == "pods" else value.get("spec", value.get("data"))
     return Item(
-        f"{resource.partition('.')[0].removesuffix('s')} in {namespace}",
-        metadata["uid"],
-        name,
-        group,
-        metadata.get("creationTimestamp", ""),
-        _digest(spec, metadata.get("labels")),
-        is_managed or namespace.startswith("kube-"),
+        kind=f"{resource.partition('.')[0].removesuffix('s')} in {namespace}",
+        id=metadata["uid"],
+        name=name,
+        group=group,
+        created=metadata.get("creationTimestamp", ""),
+        version=_digest(spec, metadata.get("labels")),
+        is_managed=is_managed or namespace.startswith("kube-"),
     )
