@@ -11,7 +11,7 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.environment import ENVIRONMENT
+from labkit.base.variables import ENVIRONMENT
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError
 from labkit.client import ownership
 from labkit.client.lesson_labs import select

@@ -25,7 +25,7 @@ import shlex
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
-from labkit.base.environment import ENVIRONMENT
+from labkit.base.variables import ENVIRONMENT
 from labkit.jupyter.magics.expressions import as_words, fill, first_expression, follow_attributes
 from labkit.jupyter.magics.quotes import GrammarError, closing_parenthesis, open_quote
 

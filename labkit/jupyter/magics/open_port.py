@@ -23,7 +23,7 @@ from shlex import quote
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
-from labkit.base.environment import ENVIRONMENT
+from labkit.base.variables import ENVIRONMENT
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError, NotFound
 from labkit.base.lab.relayed_ports import relayed_port
 from labkit.base.polling import wait_until

@@ -11,7 +11,7 @@ import os
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
-from labkit.base.environment import ENVIRONMENT, replace_environment
+from labkit.base.variables import ENVIRONMENT, replace_environment
 
 
 def set_variables(changes: Mapping[str, str | None]) -> None:

@@ -11,7 +11,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from labkit.base.environment import ENVIRONMENT
+from labkit.base.variables import ENVIRONMENT
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.kubeapi.programs import program_search_path
 from labkit.base.lab.paths import LabPaths

@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO
 
-from labkit.base.environment import ENVIRONMENT
+from labkit.base.variables import ENVIRONMENT
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.polling import wait_until
 from labkit.client.ownership.files import stamp
