@@ -10,8 +10,45 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import replace
 
 from labkit.base.variables import ENVIRONMENT, replace_environment
+from labkit.client.selection import Selection
+
+
+def publish(selection: Selection) -> Selection:
+    """Make the kernel's own code and its children follow a selection, and return it."""
+    replace_environment(selection.environment())
+    return selection
+
+
+def return_to(earlier: Selection, selection: Selection) -> Selection:
+    """Publish the lab, the engine and the cluster of `earlier`, with the owner of `selection`."""
+    chapter, owner, cell_run = selection.chapter, selection.owner, selection.cell_run
+    return publish(replace(earlier, chapter=chapter, owner=owner, cell_run=cell_run))
+
+
+def switch_owner(selection: Selection) -> Selection:
+    """Publish a selection whose owner or step has changed, and return it. Raises SystemFailure.
+
+    The files in the owner's work directories are backed up for the length of each step.
+    """
+    from labkit.client.ownership import files
+
+    files.record_written()
+    publish(selection)
+    if actor := selection.actor:
+        files.watch(actor.owner)
+    return selection
+
+
+@contextmanager
+def acting_for(selection: Selection, owner: str, step: str) -> Iterator[Selection]:
+    """Record the objects that the block's code creates as those of an owner's step."""
+    try:
+        yield switch_owner(selection.acting_for(owner, step))
+    finally:  # that code may have selected another engine
+        switch_owner(replace(Selection.from_environment(), owner=selection.owner))
 
 
 def set_variables(changes: Mapping[str, str | None]) -> None:

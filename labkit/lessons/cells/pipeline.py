@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, ClassVar, Literal, TypeVar
 
+from labkit.client.selection import Selection
 from labkit.records.course.upgrade_imports import upgrade_imports
 from labkit.records.exam_journal import running_exam
 from labkit.records.grader_mode import is_grading
@@ -55,6 +56,8 @@ class CellRun:
     """One execution of a cell, which the stages share."""
 
     source: str
+    selection: Selection
+    """The kernel's selection when a stage is called. An earlier stage may have switched labs."""
     id: str | None = None
     metadata: Mapping[str, Any] = field(default_factory=dict)
     """What the front end sent with the cell."""
@@ -75,7 +78,13 @@ class CellRun:
         source = info.raw_cell if info else content.get("code")
         cell_id = getattr(info, "cell_id", None) if info else metadata.get("cellId")
         is_in_history = content.get("store_history") is not False
-        return cls(upgrade_imports(source or ""), cell_id, metadata, is_in_history)
+        return cls(
+            source=upgrade_imports(source or ""),
+            selection=Selection.from_environment(),
+            id=cell_id,
+            metadata=metadata,
+            is_in_history=is_in_history,
+        )
 
     @property
     def error(self) -> BaseException | None:
@@ -114,6 +123,7 @@ class Pipeline:
         self._stages: dict[Slot, Stage] = {}
         self._running: list[CellRun] = []
         self._is_grader = is_grading()
+        self._paths = CellRun.of(shell).selection.paths
         shell.input_transformers_cleanup.append(self._transform)
         shell.events.register("pre_run_cell", self._before)
         shell.ast_transformers.append(self)  # type: ignore[arg-type]
@@ -124,7 +134,7 @@ class Pipeline:
         """What the shell is used for. A lesson or an exam may begin in any cell."""
         if self._is_grader:
             return "grader"
-        if running_exam():
+        if running_exam(self._paths):
             return "exam"
         if Slot.CHAPTER in self._stages:
             return "chapter"
@@ -186,6 +196,8 @@ class Pipeline:
 
     def _call(self, method: Callable[[CellRun], None], cell: CellRun) -> None:
         try:
+            cell.selection = Selection.from_environment()
+            self._paths = cell.selection.paths
             method(cell)
         except (Exception, KeyboardInterrupt):  # noqa: BLE001 - the other stages must still run
             print(f"Error in callback {method.__qualname__}:")
