@@ -11,11 +11,19 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
 
+from labkit.base.dockerapi.task_states import (
+    ENDED_STATES,
+    STARTING_STATES,
+    is_desired,
+    is_serving,
+    is_unschedulable,
+    slot_of,
+    state_of,
+)
 from labkit.base.kubeapi.conditions import condition
-from labkit.base.kubeapi.crash_loop import is_crash_looping
-from labkit.base.kubeapi.pods import has_ended, is_ready, is_terminating
+from labkit.base.kubeapi.pod_containers import STARTING_REASONS, PodContainer, containers_of
+from labkit.base.kubeapi.pods import grace_s, has_ended, is_ready, is_terminating
 from labkit.base.types import JsonDict
 
 ELECTION_S = 25.0
@@ -23,8 +31,6 @@ _CONVERGE_S = 30.0
 _READY_MARGIN_S = 5.0
 _REACTION_S = 5.0
 _CRASH_LOOP_TASKS = 3
-_STARTING_TASK = ("new", "pending", "assigned", "accepted", "preparing", "ready", "starting")
-_STARTING_CONTAINER = ("ContainerCreating", "PodInitializing")
 _MOUNTED = (("configMap", "configmaps", "name"), ("secret", "secrets", "secretName"))
 
 
@@ -77,54 +83,64 @@ def swarm_transitions(
 ) -> Iterator[Transition]:
     """Yield the membership changes and the services that are converging."""
     for node in nodes:
-        name = node.get("Description", {}).get("Hostname", node["ID"])
-        is_node_ready = node["Status"]["State"] == "ready"
-        status = activity["nodes"].get(name)
-        if node["Status"]["State"] == "unknown" or (
-            is_node_ready and status not in (None, "running")
-        ):
-            yield Transition(f"the swarm learns the state of {name}", _CONVERGE_S)
-        elif not is_node_ready and status == "running":  # or it has left, or is partitioned
-            yield Transition(f"node {name} may come back", 10.0, is_certain=False)
-        manager = node.get("ManagerStatus") or {}
-        if node["Spec"]["Role"] == "manager":
-            is_changing = manager.get("Reachability") != "reachable"
-        else:
-            is_changing = bool(manager)
-        if is_node_ready and is_changing:
-            yield Transition(f"node {name} becomes a {node['Spec']['Role']}", _CONVERGE_S)
+        yield from _node_transitions(node, activity["nodes"])
     ready = {node["ID"] for node in nodes if node["Status"]["State"] == "ready"}
     live = {container["id"] for container in activity["containers"]}
     real = {n["ID"] for n in nodes if n.get("Description", {}).get("Hostname") in activity["nodes"]}
     for service in services:
         own = [task for task in tasks if task["ServiceID"] == service["ID"]]
-        template = service["Spec"]["TaskTemplate"]
-        running = [t for t in own if t["Status"]["State"] == t["DesiredState"] == "running"]
-        failures = Counter(
-            task.get("Slot") or task.get("NodeID")
-            for task in own
-            if task["Status"]["State"] in ("failed", "rejected", "complete")
-            and task["Spec"].get("ContainerSpec") == template.get("ContainerSpec")
+        is_changing = any(_is_task_changing(task, ready, real, live) for task in own)
+        yield from _service_transitions(service, own, has_changing_task=is_changing)
+
+
+def _node_transitions(node: JsonDict, machines: Mapping[str, str]) -> Iterator[Transition]:
+    """Yield where the swarm's entry of a node lags behind its machine's status, or its role."""
+    name = node.get("Description", {}).get("Hostname", node["ID"])
+    state, status = node["Status"]["State"], machines.get(name)
+    if state == "unknown" or (state == "ready" and status not in (None, "running")):
+        yield Transition(f"the swarm learns the state of {name}", _CONVERGE_S)
+    elif state != "ready" and status == "running":  # or it has left, or is partitioned
+        yield Transition(f"node {name} may come back", 10.0, is_certain=False)
+    manager = node.get("ManagerStatus") or {}
+    if node["Spec"]["Role"] == "manager":
+        is_changing = manager.get("Reachability") != "reachable"
+    else:
+        is_changing = bool(manager)
+    if state == "ready" and is_changing:
+        yield Transition(f"node {name} becomes a {node['Spec']['Role']}", _CONVERGE_S)
+
+
+def _service_transitions(
+    service: JsonDict, tasks: Sequence[JsonDict], *, has_changing_task: bool
+) -> Iterator[Transition]:
+    name, template = service["Spec"]["Name"], service["Spec"]["TaskTemplate"]
+    serving = list(filter(is_serving, tasks))
+    updated = sum(_is_up_to_date(task, template) for task in serving)
+    update_state = (service.get("UpdateStatus") or {}).get("State")
+    is_updating = update_state in ("updating", "rollback_started")
+    is_blocked = any(map(is_unschedulable, filter(is_desired, tasks)))
+    replicas = service["Spec"].get("Mode", {}).get("Replicated", {}).get("Replicas", 0)
+    lacks_slots = len({task.get("Slot") for task in tasks}) < replicas
+    if has_changing_task or lacks_slots or (is_updating and not is_blocked):
+        is_looping = not is_updating and _has_crash_loop(tasks, template)
+        yield Transition(
+            f"service {name} converges",
+            10.0 if is_looping else _CONVERGE_S,
+            is_certain=not is_looping,
+            progress=updated,
         )
-        is_updating = (service.get("UpdateStatus") or {}).get("State") in (
-            "updating",
-            "rollback_started",
-        )
-        replicas = service["Spec"].get("Mode", {}).get("Replicated", {}).get("Replicas", 0)
-        is_blocked = any(_is_unschedulable(task) for task in own)
-        if (
-            (is_updating and not is_blocked)
-            or len({task.get("Slot") for task in own}) < replicas
-            or any(_is_task_changing(task, ready, real, live) for task in own)
-        ):
-            is_looping = max(failures.values(), default=0) >= _CRASH_LOOP_TASKS and not is_updating
-            name = f"service {service['Spec']['Name']} converges"
-            updated = sum(_is_up_to_date(task, template) for task in running)
-            yield Transition(name, 10.0 if is_looping else _CONVERGE_S, not is_looping, updated)
-        elif not (service.get("UpdateStatus") or {}).get("State") and not all(
-            _is_up_to_date(task, template) for task in running
-        ):
-            yield Transition(f"the update of service {service['Spec']['Name']} begins", _REACTION_S)
+    elif not update_state and updated < len(serving):
+        yield Transition(f"the update of service {name} begins", _REACTION_S)
+
+
+def _has_crash_loop(tasks: Sequence[JsonDict], template: JsonDict) -> bool:
+    """Return whether the current container has ended again and again in one slot."""
+    endings: Counter[object] = Counter()
+    for task in tasks:
+        is_current = task["Spec"].get("ContainerSpec") == template.get("ContainerSpec")
+        if is_current and state_of(task) in ENDED_STATES:
+            endings[slot_of(task)] += 1
+    return max(endings.values(), default=0) >= _CRASH_LOOP_TASKS
 
 
 def _is_up_to_date(task: JsonDict, template: JsonDict) -> bool:
@@ -133,19 +149,13 @@ def _is_up_to_date(task: JsonDict, template: JsonDict) -> bool:
     return all(task["Spec"].get(part) == template.get(part) for part in parts)
 
 
-def _is_unschedulable(task: JsonDict) -> bool:
-    status = task["Status"]
-    is_desired = task["DesiredState"] in ("ready", "running")
-    return is_desired and status["State"] == "pending" and bool(status.get("Err"))
-
-
 def _is_task_changing(task: JsonDict, ready: set[str], real: set[str], live: set[str]) -> bool:
     """Return whether a task is about to change, given node IDs and the live containers' IDs."""
-    state, node = task["Status"]["State"], task.get("NodeID")
-    if task["DesiredState"] not in ("ready", "running"):
+    state, node = state_of(task), task.get("NodeID")
+    if not is_desired(task):
         return state == "running" and node in ready
     if state != "running":
-        return state in _STARTING_TASK and not _is_unschedulable(task)
+        return state in STARTING_STATES and not is_unschedulable(task)
     container = task["Status"].get("ContainerStatus", {}).get("ContainerID")
     return node not in ready or (node in real and bool(container) and container not in live)
 
@@ -209,11 +219,11 @@ def _rollout(name: str, workload: JsonDict) -> Transition:
     """Return a rollout, each step of which may have to wait for a pod to terminate."""
     status = workload.get("status") or {}
     pod_spec = workload["spec"].get("template", {}).get("spec", {})
-    grace_s = min(pod_spec.get("terminationGracePeriodSeconds", 0), _CONVERGE_S)
+    stopping_s = min(pod_spec.get("terminationGracePeriodSeconds", 0), _CONVERGE_S)
     updated = status.get("updatedReplicas", 0) + status.get("updatedNumberScheduled", 0)
     if status.get("observedGeneration", 0) < workload["metadata"].get("generation", 0):
         updated = 0  # the count is that of the previous rollout
-    return Transition(name, _CONVERGE_S + grace_s, progress=updated)
+    return Transition(name, _CONVERGE_S + stopping_s, progress=updated)
 
 
 def _is_rolled_out(spec: JsonDict, status: JsonDict) -> bool:
@@ -233,7 +243,7 @@ def _is_rolled_out(spec: JsonDict, status: JsonDict) -> bool:
 def _pod_transitions(pod: JsonDict, now: float, stretch: float) -> Iterator[Transition]:
     metadata, spec, status = pod["metadata"], pod["spec"], pod.get("status") or {}
     name = f"pod {metadata['name']} ({metadata['uid']})"
-    if "deletionTimestamp" in metadata:
+    if is_terminating(pod):
         yield Transition(f"{name} terminates", _CONVERGE_S + 5, is_certain=False)
         return
     if has_ended(pod):
@@ -248,31 +258,40 @@ def _pod_transitions(pod: JsonDict, now: float, stretch: float) -> Iterator[Tran
     restarts_always = spec.get("restartPolicy", "Always") == "Always"
     if not restarts_always:
         yield Transition(f"{name} may complete", 15.0, is_certain=False)
-    containers = {c["name"]: c for c in (*(spec.get("initContainers") or ()), *spec["containers"])}
-    statuses = (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ()))
-    reasons = {s["state"]["waiting"].get("reason") for s in statuses if "waiting" in s["state"]}
-    # An init container that has completed counts as ready.
-    unready = [s for s in statuses if not s.get("ready")]
-    if any(map(is_crash_looping, unready)):
+    containers = containers_of(pod)
+    unready = [container for container in containers if not container.is_ready]
+    if any(container.is_crash_looping for container in unready):
         yield Transition(f"{name} may recover", 15.0, is_certain=False)
-        reasons.add("CrashLoopBackOff")
-    elif restarts_always and any("terminated" in s["state"] for s in unready):
-        reasons.add("ContainerCreating")  # the first restart follows at once
-    running = [s for s in statuses if "running" in s["state"]]
-    if not statuses or (reasons and not running and reasons <= set(_STARTING_CONTAINER)):
+    elif _is_starting(containers, restarts_always=restarts_always):
         yield Transition(f"{name} starts", 15.0)
-    for container_status in running:
-        container = containers[container_status["name"]]
-        started = datetime.fromisoformat(container_status["state"]["running"]["startedAt"])
-        if not container_status.get("ready"):
-            probe = container.get("readinessProbe") or container.get("startupProbe") or {}
-            if now - started.timestamp() < _probe_window_s(probe, 1) + _READY_MARGIN_S * stretch:
-                yield Transition(f"{name} becomes ready", _CONVERGE_S)
-            yield Transition(f"{name} may become ready", 15.0, is_certain=False)
-        if (probe := container.get("livenessProbe")) and not container_status.get("restartCount"):
-            window_s = _probe_window_s(probe, probe.get("failureThreshold", 3))
-            timeout_s = min(window_s + spec.get("terminationGracePeriodSeconds", 30) + 15, 75)
-            yield Transition(f"{name} may fail its liveness probe", timeout_s, is_certain=False)
+    for container in containers:
+        if container.is_running:
+            yield from _probe_transitions(name, pod, container, now, stretch)
+
+
+def _is_starting(containers: Sequence[PodContainer], *, restarts_always: bool) -> bool:
+    """Return whether no container of a Pod runs yet, and nothing keeps one from starting."""
+    if not containers:
+        return True
+    reasons = {container.waiting_reason for container in containers if container.waiting}
+    if restarts_always and any(item.termination and not item.is_ready for item in containers):
+        reasons.add("ContainerCreating")  # the first restart follows at once
+    is_any_running = any(container.is_running for container in containers)
+    return bool(reasons) and not is_any_running and reasons <= set(STARTING_REASONS)
+
+
+def _probe_transitions(
+    name: str, pod: JsonDict, container: PodContainer, now: float, stretch: float
+) -> Iterator[Transition]:
+    if not container.is_ready:
+        probe = container.spec.get("readinessProbe") or container.spec.get("startupProbe") or {}
+        if now - container.started_s < _probe_window_s(probe, 1) + _READY_MARGIN_S * stretch:
+            yield Transition(f"{name} becomes ready", _CONVERGE_S)
+        yield Transition(f"{name} may become ready", 15.0, is_certain=False)
+    if (probe := container.spec.get("livenessProbe")) and not container.restarts:
+        window_s = _probe_window_s(probe, probe.get("failureThreshold", 3))
+        timeout_s = min(window_s + grace_s(pod) + 15, 75)
+        yield Transition(f"{name} may fail its liveness probe", timeout_s, is_certain=False)
 
 
 def _probe_window_s(probe: JsonDict, attempts: int) -> float:

@@ -10,7 +10,10 @@ import re
 from collections.abc import Sequence
 from typing import Literal, NamedTuple
 
+from labkit.base.dockerapi.task_states import FAILED_STATES, state_of
 from labkit.base.kubeapi.conditions import conditions_of
+from labkit.base.kubeapi.pod_containers import containers_of
+from labkit.base.kubeapi.pods import available_at, has_ended, phase
 from labkit.base.types import JsonDict
 from labkit.client.diagnosis.findings import unix_time
 from labkit.lessons.checks.state.engine_view import Container
@@ -21,6 +24,8 @@ _STEADY_S, _STEADY_AGAIN_S = 2.0, 6.0
 """How long a member must have run, and one that has crashed before."""
 _MARGIN_S = 3.0
 _CRASHES_MAX = 4
+_HOPELESS = re.compile("ImagePull|ErrImage|ConfigError|Invalid")
+"""The reasons of a waiting container that only a change of the project can start."""
 
 
 class Member(NamedTuple):
@@ -75,7 +80,7 @@ def member_of_container(container: Container) -> Member:
 def member_of_task(service: str, tasks: Sequence[JsonDict]) -> Member:
     """Return the state of one slot of a Swarm service, from its tasks."""
     tasks = sorted(tasks, key=lambda task: unix_time(task["CreatedAt"]))
-    failed = [task for task in tasks if task["Status"]["State"] in ("failed", "rejected")]
+    failed = [task for task in tasks if state_of(task) in FAILED_STATES]
     status = tasks[-1]["Status"]
     if status["State"] in ("running", "complete"):
         state: State = "running" if status["State"] == "running" else "done"
@@ -87,22 +92,18 @@ def member_of_task(service: str, tasks: Sequence[JsonDict]) -> Member:
 
 def member_of_pod(pod: JsonDict) -> Member:
     """Return the state of a Pod that no Job owns."""
-    name, status = f"pod/{pod['metadata']['name']}", pod.get("status") or {}
-    containers = [*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())]
-    crashes = max((container["restartCount"] for container in containers), default=0)
-    if status.get("phase") in ("Succeeded", "Failed"):
-        return Member(name, "done" if status["phase"] == "Succeeded" else "failed")
-    for condition in conditions_of(status):
-        if (condition["type"], condition["status"]) == ("Ready", "True"):
-            return Member(name, "running", unix_time(condition["lastTransitionTime"]), crashes)
+    name, containers = f"pod/{pod['metadata']['name']}", containers_of(pod)
+    crashes = max((container.restarts for container in containers), default=0)
+    if has_ended(pod):
+        return Member(name, "done" if phase(pod) == "Succeeded" else "failed")
+    if (ready_since := available_at(pod, 0)) is not None:
+        return Member(name, "running", ready_since, crashes)
     for container in containers:
-        reason = container["state"].get("waiting", {}).get("reason", "")
-        if re.search("ImagePull|ErrImage|ConfigError|Invalid", reason):
+        if _HOPELESS.search(container.waiting_reason):
             return Member(name, "failed")
-        last = container["state"].get("terminated", {})
-        if reason == "CrashLoopBackOff":
-            last = container.get("lastState", {}).get("terminated", {})
-        if last.get("startedAt") and not container.get("ready"):
+        is_backing_off = container.waiting_reason == "CrashLoopBackOff"
+        last = container.last_termination if is_backing_off else container.termination
+        if last.get("startedAt") and not container.is_ready:
             return Member(name, "crashed", unix_time(last["startedAt"]), crashes + 1)
     return Member(name, "starting")
 
@@ -119,7 +120,7 @@ def member_of_job(job: JsonDict, pods: Sequence[JsonDict]) -> Member:
     if not pods:
         return Member(name, "starting")
     newest = max(pods, key=lambda pod: str(pod["metadata"]["creationTimestamp"]))
-    if newest["status"].get("phase") == "Failed":
+    if phase(newest) == "Failed":
         return Member(
             name, "crashed", unix_time(newest["metadata"]["creationTimestamp"]), len(pods)
         )

@@ -79,6 +79,13 @@ def get(call: Call) -> int:
         requested = _with_names(call, requested)
     if is_object_format(call.flags["output"]):
         return _get_objects(call, requested, is_single)
+    return _get_tables(call, requested)
+
+
+def _fetch_tables(
+    call: Call, requested: list[_Request]
+) -> tuple[list[tuple[Kind, JsonDict]], list[str]]:
+    """Return each kind's table if it has rows, and the errors for names that do not exist."""
     tables_by_kind: dict[Kind, JsonDict] = {}
     missing: list[str] = []
     for kind, namespace, name in requested:
@@ -94,7 +101,11 @@ def get(call: Call) -> int:
             tables_by_kind[kind]["rows"] += table["rows"]
         elif table["rows"]:
             tables_by_kind[kind] = table
-    tables = list(tables_by_kind.items())
+    return list(tables_by_kind.items()), missing
+
+
+def _get_tables(call: Call, requested: list[_Request]) -> int:
+    tables, missing = _fetch_tables(call, requested)
     if not tables and not missing and not any(name for _, _, name in requested):
         is_cluster_wide = call.flags["all-namespaces"] or not all(
             kind.namespaced for kind, _, _ in requested[:1]
