@@ -43,6 +43,10 @@ class PodContainer:
         return "running" in self._state
 
     @property
+    def is_terminated(self) -> bool:
+        return "terminated" in self._state
+
+    @property
     def started_s(self) -> float:
         """When the current run began, or 0 if it does not run."""
         return seconds_of(self._state.get("running", {}).get("startedAt"))

@@ -274,7 +274,7 @@ def _is_starting(containers: Sequence[PodContainer], *, restarts_always: bool) -
     if not containers:
         return True
     reasons = {container.waiting_reason for container in containers if container.waiting}
-    if restarts_always and any(item.termination and not item.is_ready for item in containers):
+    if restarts_always and any(item.is_terminated and not item.is_ready for item in containers):
         reasons.add("ContainerCreating")  # the first restart follows at once
     is_any_running = any(container.is_running for container in containers)
     return bool(reasons) and not is_any_running and reasons <= set(STARTING_REASONS)
