@@ -1,8 +1,7 @@
 """The API with which an exercise's incidents.py declares incidents, and its checks judge them."""
 
 from labkit.practice.drills.incident import hints, judge_evidence, judge_repair
-from labkit.practice.drills.model import App, goal
-from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
+from labkit.practice.drills.model import App, Evidence, Incident, Scene, Variant, goal
 
 __all__ = [
     "App",

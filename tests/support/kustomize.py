@@ -11,5 +11,5 @@ def need_kustomize() -> None:
 
 
 def need_kustomize_for(drill) -> None:
-    if " -k " in drill.scenario.deploy or "kube-kustomize" in drill.names:
+    if " -k " in drill.scene.deploy or "kube-kustomize" in drill.names:
         need_kustomize()

@@ -20,7 +20,6 @@ from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.drills.catalog.starters import STARTER
 from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
 from labkit.practice.drills.incident import REPAIRED_VARIANTS, drill_of
-from labkit.practice.drills.model import Fault
 from labkit.practice.drills.variants import find_offer
 from labkit.records.course.course_copy import copy_around, last_copy
 from labkit.records.course.course_directory import course_files
@@ -36,7 +35,7 @@ _BASICS = {
     "swarm": {"12"},
     "kubernetes": {"16", "17"},
 }
-"""The chapters that any repair of a scenario needs, such as for the options of `docker run`."""
+"""The chapters that any repair of a scene needs, such as for the options of `docker run`."""
 
 
 def finished_chapters() -> set[str]:
@@ -54,15 +53,15 @@ def solved_kinds() -> set[str]:
 
 def chapters_needed(name: str) -> set[str]:
     """Return the chapters that teach how to repair a kind."""
-    scenario, fault = FAULTS[name]
-    return {fault.chapter, *_BASICS.get(scenario.name, ())}
+    scene, fault = FAULTS[name]
+    return {fault.chapter, *_BASICS.get(scene.name, ())}
 
 
 def suitable_drill(
     seed: int, topic: str, possible: Collection[str], finished: set[str], solved: set[str]
 ) -> Drill | None:
     """Return a drill of the `possible` kinds, or None if the topic has none of them."""
-    names = [name for name in possible if isinstance(FAULTS[name][1], Fault)]
+    names = [name for name in possible if not FAULTS[name][1].is_task]
     names = [name for name in names if topic in ("", topic_of_fault(name))]
     taught = [name for name in names if chapters_needed(name) <= finished]
     starters = {name for name in names if FAULTS[name][0].name == STARTER}

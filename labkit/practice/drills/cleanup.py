@@ -103,7 +103,7 @@ def remove_drill(drill: Drill, directory: Path, *, with_work: bool = False) -> l
     owner = owner_of(drill)
     if not directory.exists() and not ownership.entries(owner):
         return []
-    is_kubernetes = drill.scenario.platform == "kubernetes"
+    is_kubernetes = drill.scene.platform == "kubernetes"
     answers = list(_kube_answers(drill)) if is_kubernetes else []
     if not is_kubernetes or drill.is_incident:  # it may have built an image
         for node in ("default", *_manager_nodes(drill)):
@@ -125,7 +125,7 @@ def remove_drill(drill: Drill, directory: Path, *, with_work: bool = False) -> l
         with suppress(OSError):
             (directory / name).unlink()
     subdirectories = {
-        directory / parent for name in drill.scenario.files for parent in Path(name).parents[:-1]
+        directory / parent for name in drill.scene.files for parent in Path(name).parents[:-1]
     }
     for path in sorted(subdirectories, reverse=True):
         with suppress(OSError):
@@ -143,7 +143,7 @@ def remove_drill(drill: Drill, directory: Path, *, with_work: bool = False) -> l
 def _reserved_names(drill: Drill) -> set[str]:
     """Return the names in the drill's values, scripts and files that contain its random part."""
     texts = [*drill.values.values(), drill.prepare, *drill.files(broken=False).values()]
-    texts += [fault.after for fault in drill.injected]
+    texts += [fault.after for fault in drill.faults]
     texts += [fault.repair for fault in drill.faults]
     pattern = rf"{re.escape(drill.values['app'])}(?:[-_/][\w-]+)?(?::[\w.]+)?"
     names = set(re.findall(pattern, drill.fill("\n".join(texts))))
@@ -152,7 +152,7 @@ def _reserved_names(drill: Drill) -> set[str]:
 
 def _manager_nodes(drill: Drill) -> list[str]:
     """Return a running manager, if the drill's services are in a swarm of simulated nodes."""
-    is_on_nodes = drill.is_incident and drill.scenario.platform == "swarm"
+    is_on_nodes = drill.is_incident and drill.scene.platform == "swarm"
     members = Lab().swarm().get("nodes", []) if is_on_nodes else []
     return [node["name"] for node in engine_managers(members) if node["status"] == "running"][:1]
 
@@ -192,7 +192,7 @@ def _docker_answers(
         return name in names or app in map(labels_of(value).get, _GROUP_LABELS)
 
     swarm = engine.send("GET", "/info")["Swarm"]
-    is_in_swarm = drill.scenario.platform == "swarm" and swarm["ControlAvailable"]
+    is_in_swarm = drill.scene.platform == "swarm" and swarm["ControlAvailable"]
     swarm_kinds = ("service", "secret", "config") if is_in_swarm else ()
     for kind in (*swarm_kinds, "container", "network", "volume"):
         for value in engine.list_all(kind):

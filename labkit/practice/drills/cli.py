@@ -29,10 +29,8 @@ from labkit.practice.drills.catalog.starters import STARTER
 from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
 from labkit.practice.drills.incident import describe_loss
 from labkit.practice.drills.location import announce, in_lab_of
-from labkit.practice.drills.model import BuildTask
 from labkit.practice.drills.own_files import files_set_aside, replay_edits_once
 from labkit.practice.drills.runner import Runner
-from labkit.practice.drills.scene import Scene
 from labkit.practice.drills.session import open_runner, program, say
 from labkit.practice.drills.solution import command, lesson, replay
 from labkit.records.course.course_directory import course_files
@@ -271,7 +269,7 @@ def _resume(call: Call) -> tuple[Drill, dict[str, Any]]:
             if state.get("building"):
                 say(call, "The drill's build did not finish, so it starts again.", "")
             elif session.is_gone(call, runner):
-                if drill.scenario.redeploy and runner.has_edited_files():
+                if drill.scene.redeploy and runner.has_edited_files():
                     raise Conflict(
                         "the lab no longer has the drill, and building it again would replace "
                         f"your changes in {runner.directory}",
@@ -300,9 +298,7 @@ def _notebook_name() -> str:
 def _describe(call: Call, drill: Drill, state: dict[str, Any]) -> None:
     count = len(drill.names)
     size = "a build-it task" if drill.is_task else f"{count} fault{'s' if count > 1 else ''}"
-    scenario = drill.scenario
-    subject = scenario.platform if isinstance(scenario, Scene) else scenario.name
-    title = f"Drill {drill.seed} ({subject}, {size})"
+    title = f"Drill {drill.seed} ({drill.scene.name}, {size})"
     text = session.describe(call, drill, state["parent"], str(state.get("observation", "")))
     if program(call) == "labkit":
         outlook = "Next: `labkit drill check`. There are also `hint`, `solution` and `stop`."
@@ -400,7 +396,7 @@ def hint(call: Call) -> None:
     for fault in faults:
         label = f"Fault {drill.faults.index(fault) + 1}: " if len(drill.faults) > 1 else ""
         hints[fault.name] = label + fault.hint
-        if not isinstance(fault, BuildTask) and not state.get("assigned"):
+        if not fault.is_task and not state.get("assigned"):
             line = command(call, drill, state["parent"], fault.diagnose)
             hints[f"{fault.name} diagnosis"] = (
                 f"{label}Look at this:\n{textwrap.indent(line, '    ')}"
@@ -451,9 +447,7 @@ def stop(call: Call) -> None:
 def list_kinds(call: Call) -> None:
     """Run `drill list`."""
     columns: tuple[str, ...] = ("TOPIC", "FAULTS", "TASKS")
-    counts = Counter(
-        (topic_of_fault(name), isinstance(fault, BuildTask)) for name, (_, fault) in FAULTS.items()
-    )
+    counts = Counter((topic_of_fault(name), fault.is_task) for name, (_, fault) in FAULTS.items())
     rows: list[tuple[str, ...]] = [
         (topic, str(counts[topic, False]), str(counts[topic, True])) for topic in TOPICS
     ]
@@ -464,7 +458,7 @@ def list_kinds(call: Call) -> None:
             )
         columns = ("KIND", "TYPE", "CHAPTER")
         rows = [
-            (name, "task" if isinstance(fault, BuildTask) else "fault", fault.chapter)
+            (name, "task" if fault.is_task else "fault", fault.chapter)
             for name, (_, fault) in FAULTS.items()
             if topic_of_fault(name) == call.args[0]
         ]

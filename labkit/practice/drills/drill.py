@@ -1,9 +1,9 @@
-"""A drill: the scenario, faults and values that a seed selects, and its verdict on a lab."""
+"""A drill: the scene, faults and values that a seed selects, and its verdict on a lab."""
 
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from itertools import combinations, permutations
@@ -31,15 +31,14 @@ from labkit.practice.drills.catalog.shop import (
 from labkit.practice.drills.catalog.starters import STARTER
 from labkit.practice.drills.model import (
     App,
-    BuildTask,
     Disturbance,
-    Fault,
     Goal,
+    Incident,
     Need,
-    Scenario,
+    Scene,
+    Variant,
     fill,
 )
-from labkit.practice.drills.scene import Incident, Scene, Variant
 
 MAX_FAULTS = 3
 _RECONNECT_S = 15.0
@@ -48,9 +47,6 @@ _FIRST_HINT_BY_HAND = (
     "Start with what runs (docker ps -a), then read the logs of each tier in turn. docker inspect "
     "shows how a container was started: read it before you remove one."
 )
-
-
-Problem = Fault | BuildTask | Variant
 
 
 @dataclass(frozen=True)
@@ -97,76 +93,61 @@ class Drill:
         return self.incident is not None
 
     @property
-    def scenario(self) -> Scenario | Scene:
-        return (self.incident.variants if self.incident else FAULTS)[self.names[0]][0]
+    def scene(self) -> Scene:
+        return self._declarations[self.names[0]][0]
 
     @property
-    def shop(self) -> Scenario | None:
-        """The scenario, if it is the shop with its tiers and companions."""
-        scenario = self.scenario
-        return scenario if isinstance(scenario, Scenario) and scenario.url else None
+    def faults(self) -> list[Variant]:
+        return [self._declarations[name][1] for name in self.names]
 
     @property
-    def scene(self) -> Scene | None:
-        """The scenario, if it is an incident's."""
-        return self.scenario if isinstance(self.scenario, Scene) else None
-
-    @property
-    def faults(self) -> list[Problem]:
-        kinds = self.incident.variants if self.incident else FAULTS
-        return [kinds[name][1] for name in self.names]
-
-    @property
-    def injected(self) -> list[Fault | Variant]:
-        """The faults without any build-it task, which breaks nothing."""
-        return [fault for fault in self.faults if not isinstance(fault, BuildTask)]
+    def _declarations(self) -> Mapping[str, tuple[Scene, Variant]]:
+        return self.incident.variants if self.incident else FAULTS
 
     @property
     def is_task(self) -> bool:
-        return not self.injected
+        return all(fault.is_task for fault in self.faults)
 
     @property
     def variant(self) -> Variant:
         """The only fault of an incident."""
         [variant] = self.faults
-        assert isinstance(variant, Variant)
         return variant
 
     @property
     def needs(self) -> set[Need]:
-        return {need for fault in self.faults for need in (*self.scenario.needs, *fault.needs)}
+        return {need for fault in self.faults for need in (*self.scene.needs, *fault.needs)}
 
     @property
     def is_in_state(self) -> bool:
         """Whether a fault is only in the running objects, and in none of the learner's files."""
-        in_state = (isinstance(fault, Fault) and fault.in_state for fault in self.faults)
-        return not self.shows_all_files and any(in_state)
+        return not self.shows_all_files and any(fault.in_state for fault in self.faults)
 
     @property
     def is_by_hand(self) -> bool:
         """Whether deploy.sh is withheld, because it would reveal the faults or undo them."""
-        return self.is_in_state and DEPLOY_SCRIPT in self.scenario.files
+        return self.is_in_state and DEPLOY_SCRIPT in self.scene.files
 
     @property
     def first_hint(self) -> str:
         """Where to look, whichever fault it is."""
-        return self.fill(_FIRST_HINT_BY_HAND if self.is_by_hand else self.scenario.first_hint)
+        return self.fill(_FIRST_HINT_BY_HAND if self.is_by_hand else self.scene.first_hint)
 
     @property
     def disturbances(self) -> list[Disturbance]:
-        own = (fault.disturbance for fault in self.faults if not isinstance(fault, Variant))
-        return list(filter(None, (self.scenario.disturbance, *own)))
+        own = (fault.disturbance for fault in self.faults)
+        return list(filter(None, (self.scene.disturbance, *own)))
 
     @cached_property
     def values(self) -> dict[str, str]:
         random = Random(f"values {self.seed}")  # noqa: S311 - must be repeatable
         values = draw_values(random)
-        if self.scenario.draw:
-            values |= {key: str(value) for key, value in self.scenario.draw(random, values).items()}
+        if self.scene.draw:
+            values |= {key: str(value) for key, value in self.scene.draw(random, values).items()}
         app = values["app"]
         values = {name: text.replace(app, app + self.suffix) for name, text in values.items()}
         values["directory"] = f"drill-{values['app']}"
-        if not self.shop:
+        if not self.scene.url:
             for companion in companions_of(values):
                 del values[companion.role]
             paths = LabPaths.from_environment()
@@ -185,38 +166,34 @@ class Drill:
     def requirements(self) -> list[Goal]:
         added = (extra for fault in self.faults for extra in (fault.breaks, *fault.keeps))
         companions = [COMPANIONS_RUN] if companions_of(self.values) else []
-        scenario = self.scenario
-        standing = scenario.goals if isinstance(scenario, Scene) else scenario.requirements
-        return list(dict.fromkeys([*standing, *companions, *added]))
+        return list(dict.fromkeys([*self.scene.goals, *companions, *added]))
 
     @property
     def description(self) -> str:
         companions = (companion.description for companion in companions_of(self.values))
-        return " ".join([self.scenario.description, *companions])
+        return " ".join([self.scene.description, *companions])
 
     @property
     def prepare(self) -> str:
         """The script that creates everything except the two tiers."""
-        if (shop := self.shop) is None:
-            return self.scenario.prepare
-        scripts = [shop.prepare]
+        scripts = [self.scene.prepare]
         for companion in companions_of(self.values):
             fields = {
                 "name": f"<{companion.role}>",
                 "network": companion.network,
-                "command": fill(companion.command, {"url": shop.url}),
+                "command": fill(companion.command, {"url": self.scene.url}),
             }
-            scripts.append(fill(shop.companion, fields))
+            scripts.append(fill(self.scene.companion, fields))
             if companion.listens:
-                scripts.append(fill(shop.companion_service, fields))
+                scripts.append(fill(self.scene.companion_service, fields))
         return "\n".join(scripts)
 
     @property
     def visit(self) -> str:
         """The command that requests the shop's page as a visitor."""
-        if (shop := self.shop) is None:
-            return self.scenario.visit
-        return f"{shop.visit} timeout 3 wget -qO- {entry_url(shop.url, self.values)}"
+        if not self.scene.url:
+            return self.scene.visit
+        return f"{self.scene.visit} timeout 3 wget -qO- {entry_url(self.scene.url, self.values)}"
 
     def fill(self, text: str) -> str:
         """Return `text` with this drill's values."""
@@ -224,7 +201,7 @@ class Drill:
 
     def files(self, *, broken: bool) -> dict[str, str]:
         """Return the application's files. Raises Conflict if two faults edit the same text."""
-        files = dict(self.scenario.files)
+        files = dict(self.scene.files)
         if extra := "".join(fault.extra for fault in self.faults):
             files[next(iter(files))] += extra
         for fault in self.faults:
@@ -253,13 +230,13 @@ class Drill:
 
         if wait_s and eventually(are_met, wait_s).passed:
             return Checklist(tuple(met[goal] for goal in goals))
-        return evaluate_all(map(self._check_of, goals), App(world, self.scenario, self.values))
+        return evaluate_all(map(self._check_of, goals), App(world, self.scene, self.values))
 
     def evaluate_after(
         self, world: World, disturbance: Disturbance, goals: list[Goal]
     ) -> Checklist:
         """Cause a disturbance, and return the results of `goals` after it."""
-        app = App(world, self.scenario, self.values)
+        app = App(world, self.scene, self.values)
         try:
             disturbance.cause(app)
             return self.evaluate(world, goals, _RECONNECT_S)
@@ -323,7 +300,7 @@ class Drill:
 
     def _met_so_far(self, world: World, goals: list[Goal]) -> dict[Goal, CheckResult]:
         """Return the results before the first goal that is not met, trying broken ones first."""
-        app = App(world, self.scenario, self.values)
+        app = App(world, self.scene, self.values)
         suspects = [fault.breaks for fault in self.faults]
         met = {}
         for goal in sorted(goals, key=lambda goal: goal not in suspects):
@@ -336,7 +313,7 @@ class Drill:
     def _check_of(self, goal: Goal) -> Check:
         def function(app: App) -> Verdict:
             if goal.wait_s:  # an App remembers the containers that it has seen
-                app = App(app.world, self.scenario, self.values)
+                app = App(app.world, self.scene, self.values)
             verdict = goal.verdict(app)
             expected, found = self.fill(verdict.expected), self.fill(verdict.found)
             return replace(verdict, expected=expected, found=found)
@@ -362,8 +339,8 @@ def topic_of_fault(name: str) -> str:
     """Return the topic under which a fault is offered and counted."""
     if name in INCIDENT_OF:
         return INCIDENT_OF[name].topic
-    scenario, fault = FAULTS[name]
-    return scenario.name if scenario.name in TOPICS else fault.topic
+    scene, fault = FAULTS[name]
+    return scene.name if scene.name in TOPICS else fault.topic
 
 
 def choose_drill(
@@ -378,7 +355,7 @@ def choose_drill(
     if not 0 <= count <= (1 if build else MAX_FAULTS):
         raise InvalidParameter(f"a drill has 1 to {MAX_FAULTS} faults, or one build-it task")
     random = Random(f"faults {seed}")  # noqa: S311 - must be repeatable
-    names = [name for name, (_, fault) in FAULTS.items() if isinstance(fault, BuildTask) == build]
+    names = [name for name, (_, fault) in FAULTS.items() if fault.is_task == build]
     names = [name for name in names if FAULTS[name][0].name != STARTER]  # a seed keeps its drill
     if assigned:
         names = [name for name in names if name in ASSIGNED_FAULTS]
@@ -392,8 +369,7 @@ def choose_drill(
     random.shuffle(names)
     count = count or (1 if build else random.choice((1, 1, 1, 2, 2, 3)))
     if count > 1:
-        alone = {f.name for _, f in FAULTS.values() if isinstance(f, Fault) and f.alone}
-        names = [name for name in names if name not in alone]
+        names = [name for name in names if not FAULTS[name][1].alone]
     drills = (Drill(seed, chosen, "", assigned) for chosen in combinations(names, count))
     drill = next(filter(_is_consistent, drills))
     # An outage comes first in reports and hints, because it hides the other faults.
@@ -404,7 +380,7 @@ def choose_drill(
 def _is_consistent(drill: Drill) -> bool:
     """Return whether no fault of a drill edits the same text as another, or cancels it."""
     # Deploying the repair of a file would undo a fault in the running state.
-    faults = [fault for fault in drill.faults if isinstance(fault, Fault)]
+    faults = drill.faults
     if drill.is_in_state and not all(fault.in_state for fault in faults):
         return False
     for fault, other in permutations(faults, 2):

@@ -22,9 +22,8 @@ from labkit.practice.drills import session
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident_exercise import exercise_with
-from labkit.practice.drills.model import App
+from labkit.practice.drills.model import App, Evidence
 from labkit.practice.drills.runner import Runner
-from labkit.practice.drills.scene import Evidence
 from labkit.practice.drills.variants import Offer, find_offer
 from labkit.records.course.course_panel import START_AGAIN
 from labkit.records.labs.incident_records import (
@@ -94,7 +93,7 @@ def judge_repair(
         )
     [verdict] = judge_drill(world, drill)
     if verdict.passed and also:
-        verdict = also(App(world, drill.scenario, drill.values)) and verdict
+        verdict = also(App(world, drill.scene, drill.values)) and verdict
     verdict = replace(verdict, doubt=_doubt(world, name))
     if not verdict.passed and drill.names[0] in _offer_in(world, name).withdrawn:
         hint = "Your instructor has withdrawn this fault. Start the incident again to get another."
@@ -115,11 +114,11 @@ def _has_begun(world: World, name: str) -> bool:
 
 def describe_loss(world: World, drill: Drill) -> str:
     """Return a sentence on what the student has destroyed for good, or ""."""
-    if drill.scene is None or drill.scene.loss is None:
+    if drill.scene.loss is None:
         return ""
     # Its commands would show where to look, and a lab that it cannot read has lost nothing.
     with recording(), suppress(Missing, CannotJudge):
-        return drill.fill(drill.scene.loss(App(world, drill.scenario, drill.values)))
+        return drill.fill(drill.scene.loss(App(world, drill.scene, drill.values)))
     return ""
 
 

@@ -11,7 +11,7 @@ from types import ModuleType
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.files.text_files import read_text
-from labkit.practice.drills.scene import Incident
+from labkit.practice.drills.model import Incident
 
 _MODULE = "labkit_own_incidents"
 _lock = threading.RLock()

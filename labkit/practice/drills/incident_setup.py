@@ -68,7 +68,7 @@ def start(call: Call) -> None:
         else:
             outcome = _describe_rebuild(call, record, seed, drill)
             record = _build(call, runner, offer, seed, record)
-            if drill.scenario.redeploy and runner.has_edited_files():
+            if drill.scene.redeploy and runner.has_edited_files():
                 outcome += (
                     f" {runner.directory.name} still has your changes. To get the original files "
                     f"too, {_how_to_start_again(call, name)}."
@@ -187,8 +187,8 @@ def _restart_of(name: str, runner: Runner) -> Restart:
     return Restart(
         name,
         drill.values["app"],
-        namespaces=drill.namespaces if drill.scenario.platform == "kubernetes" else [],
-        directory=runner.directory.name if drill.scenario.redeploy else "",
+        namespaces=drill.namespaces if drill.scene.platform == "kubernetes" else [],
+        directory=runner.directory.name if drill.scene.redeploy else "",
         digests={file: hashlib.sha256(data).hexdigest() for file, data in files.items()},
     )
 

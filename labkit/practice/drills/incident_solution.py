@@ -32,7 +32,7 @@ def find_evidence(name: str, seed: int) -> str:
     evidence = evidence_of(drill)
     with _runner(drill) as runner:
         # After an earlier run, and in a hand-in, the files are already repaired.
-        if drill.scenario.redeploy and runner.has_edited_files():
+        if drill.scene.redeploy and runner.has_edited_files():
             runner.write(drill.given_files(broken=True))  # edited files go to the trash
         for script in (drill.fill(drill.variant.diagnose), evidence.command):
             output = runner.run(script, check=False)
@@ -67,12 +67,12 @@ def repair_cells(drill: Drill) -> list[str]:
     """Return the cells with which a student repairs a variant."""
     fault = drill.variant
     cells = []
-    if drill.scenario.redeploy:
+    if drill.scene.redeploy:
         given = drill.given_files(broken=True)
         for file, text in drill.given_files(broken=False).items():
             if text != given[file]:
                 cells.append(f"%%writefile {drill.values['directory']}/{file}\n{text.rstrip()}")
-    return cells + script_cells(drill, fault.repair or drill.scenario.redeploy)
+    return cells + script_cells(drill, fault.repair or drill.scene.redeploy)
 
 
 def model_explanation(drill: Drill) -> str:

@@ -1,16 +1,18 @@
-"""The declarations that drills are made of: scenarios, their goals, faults and build-it tasks.
+"""The declarations that drills and incidents are made of, for labkit's own and an instructor's.
 
-All text may hold placeholders such as `<web>`, which `fill` replaces with a drill's values.
-`scripts` describes the commands of a script, and `scene` has the declarations of incidents.
+docs/incidents.md explains them, and `scripts` describes the commands of a script. All text may hold
+placeholders such as `<web>`, which `fill` replaces with a drill's values.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass, field
+from functools import partial
+from pathlib import Path
 from random import Random
-from typing import Any, Literal, Protocol
+from typing import Any, Literal, NamedTuple
 
 from labkit.lessons.checks.availability import expect_available
 from labkit.lessons.checks.checks import Check, Verdict, verdicts_of
@@ -45,7 +47,7 @@ class Goal:
     function: GoalFunction
     wait_s: float = 0.0
     added_after: str = ""
-    """The last release whose incident did not have this goal: see `coursefiles.judged_by`."""
+    """The last release whose incident did not have this goal: see `records.course.judged_by`."""
 
     @property
     def check(self) -> Check:
@@ -112,78 +114,96 @@ class Relapse:
         return cls(f"docker ps -aq --no-trunc --filter name=^{name}$", script, **fields)
 
 
+class Evidence(NamedTuple):
+    """A question that shows whether a student has investigated an incident.
+
+    The `answer` is drawn from the seed, and only the broken lab shows it: it is in the output of
+    the script `command`, by default the diagnosis. The question must not give the cause away.
+    """
+
+    question: str
+    answer: str
+    command: str = ""
+    also: str = ""
+    """Other spellings or parts of the answer that prove as much, separated by spaces."""
+
+
+_NO_EVIDENCE = Evidence(question="", answer="")
+
+
 @dataclass(frozen=True)
-class Fault:
-    """One way to break a drill's scenario.
+class Variant:
+    """One way in which a scene is broken, or something that the learner must add to it (`task`).
 
-    For example, `edit=("PORT=<api_port>\\n", "")` deletes a variable, so that the API listens on
-    its default port. The fault `breaks` the goal that visitors get the page. Its `diagnose` is
-    `docker exec <api> netstat -ltn`, and that `shows` `:8000`.
-
-    Injection and repair:
-
-    - `edit` has pairs of texts: one that occurs once in the scenario's files, and its replacement.
-      `extra` is appended to the main file first. The script `after` runs after the deployment.
-    - With `in_state`, the `edit` is deployed and then taken out of the learner's files.
-    - `repair` is a script. Without one, the repair is to deploy again with the edit `healthy`,
-      usually none, in place of `edit`.
-    - The output of the script `diagnose` matches the regular expression `shows`.
-    - `keeps` are further goals, which deleting the faulty object would violate. `disturbance` is
-      caused after the scenario's own.
-
-    What the learner sees:
-
-    - `report` is a user's complaint, shown in place of the goal's symptom. It must stay true if
-      another fault masks this one.
-    - With `spares_web`, the web tier still answers, if only with an error, and with `spares_proxy`
-      the proxy does. With `spares_api`, visitors get a page, but a wrong one.
-
-    Where it can be used:
-
-    - A fault that is `alone` needs the rest of the application intact. `cancels` names the faults
-      whose symptom this one would remove.
-    - Without `has_history`, the scenario's `history` script is not run.
-    - `domain` is its part of the exam. `needs_memory_limit` adds "memory" to its `needs`.
+    Progress, hand-ins and editions refer to it by its name.
     """
 
     name: str
-    chapter: str
-    breaks: Goal
-    cause: str
-    hint: str
-    diagnose: str = ""
-    shows: str = ""
-    edit: tuple[str, ...] = ()
-    healthy: tuple[str, ...] = ()
-    extra: str = ""
-    after: str = ""
-    repair: str = ""
-    keeps: tuple[Goal, ...] = ()
-    cancels: tuple[str, ...] = ()
-    alone: bool = False
-    domain: str = ""
-    needs_memory_limit: bool = False
-    has_history: bool = True
+    _: KW_ONLY
     report: str = ""
-    spares_web: bool = False
-    spares_proxy: bool = True
-    in_state: bool = False
-    disturbance: Disturbance | None = None
-    spares_api: bool = False
-    topic: str = "containers"
-    """Its topic of practice, unless its scenario is a topic of its own."""
-    http_status: int | None = None
-    """What the Ingress or Gateway answers because of it."""
-    relapse: Relapse | None = None
+    """What a user says, if not the goal's symptom. It must stay true if another fault masks it."""
+    breaks: Goal
+    edit: tuple[str, ...] = ()
+    """Pairs of texts: one that occurs once in the scene's files, and its faulty replacement."""
+    after: str = ""
+    """The script that causes the fault, or its rest, once the scene is deployed."""
+    diagnose: str
+    """The shortest script that finds the fault. It is also the last hint."""
+    shows: str = ""
+    """A regular expression for its output while the fault lasts; by default, the evidence."""
+    evidence: Evidence = _NO_EVIDENCE
+    """Only an incident asks for it."""
+    hint: str
+    cause: str
+    repair: str = ""
+    """The script that repairs it. Without one, the scene is deployed again without the `edit`."""
+    healthy: tuple[str, ...] = ()
+    """The edit that the repaired files have instead, if any."""
+    keeps: tuple[Goal, ...] = ()
+    """Further goals, which removing the faulty object would violate."""
     needs: tuple[Need, ...] = ()
+    extra: str = ""
+    """Text that is appended to the scene's first file, before the `edit`."""
+    undo: str = ""
+    """The script that reverts its changes to what the scene has not created, such as a node."""
+    relapse: Relapse | None = None
+    disturbance: Disturbance | None = None
+    """It is caused after the scene's own."""
+    is_task: bool = False
+    in_state: bool = False
+    """Whether the `edit` is deployed, and then taken out of the learner's files."""
+    has_history: bool = True
+    """Whether the scene's `history` script runs."""
+
+    # Where a drill is offered. An incident has one chapter and topic for all its variants.
+    chapter: str = ""
+    topic: str = "containers"
+    """Its topic of practice, unless its scene is a topic of its own."""
+    domain: str = ""
+    """Its part of the exam."""
+    alone: bool = False
+    """Whether it needs the rest of the application intact."""
+    cancels: tuple[str, ...] = ()
+    """The faults whose symptom it would remove."""
+
+    # What the shop's visitors get because of it, for which the build waits.
+    spares_web: bool = False
+    """Whether the web tier still answers, if only with an error."""
+    spares_proxy: bool = True
+    spares_api: bool = False
+    """Whether they get a page, but a wrong one."""
+    http_status: int | None = None
+    """What the Ingress or Gateway answers."""
 
     def __post_init__(self) -> None:
-        if self.needs_memory_limit and "memory" not in self.needs:
-            object.__setattr__(self, "needs", (*self.needs, "memory"))
+        if not self.evidence.command:
+            object.__setattr__(self, "evidence", self.evidence._replace(command=self.diagnose))
+        if not self.shows:
+            object.__setattr__(self, "shows", re.escape(self.evidence.answer))
 
     @property
     def statement(self) -> str:
-        """What the learner is told."""
+        """What the student is told."""
         return self.report or self.breaks.symptom
 
     def edits(self, *, broken: bool) -> tuple[str, ...]:
@@ -191,88 +211,97 @@ class Fault:
         return self.edit if broken else self.healthy
 
 
-@dataclass(frozen=True)
-class BuildTask:
-    """Something that the learner must add to a working scenario, in a drill or an exam.
+task = partial(Variant, is_task=True, diagnose="", cause="")
+"""Declare a build-it task. The symptom of the goal that it `breaks` is the assignment."""
 
-    `breaks` is the goal that is not met yet, and its symptom is the assignment. The solution is the
-    script `repair`, or else to deploy again with the edit `healthy`. Other fields are as in Fault.
+
+@dataclass(frozen=True, kw_only=True)
+class Scene:
+    """A working application, the goals that it meets, and the variants that break it.
+
+    It is built in this order: `files` with the variant's edit, `prepare`, `deploy`, `history`, and
+    the variant's `after`.
     """
 
-    name: str
-    chapter: str
-    breaks: Goal
-    hint: str
-    healthy: tuple[str, ...] = ()
-    extra: str = ""
-    repair: str = ""
-    keeps: tuple[Goal, ...] = ()
-    domain: str = ""
-    disturbance: Disturbance | None = None
-    topic: str = "containers"
-    needs: tuple[Need, ...] = ()
-
-    @property
-    def statement(self) -> str:
-        """What the learner is told."""
-        return self.breaks.symptom
-
-    def edits(self, *, broken: bool) -> tuple[str, ...]:
-        """Return the pairs of texts to replace in the files, before or after the solution."""
-        return () if broken else self.healthy
-
-
-def task(name: str, chapter: str, goal: Goal, hint: str, **fields: Any) -> BuildTask:
-    """Declare a build-it task. The symptom of its `goal` is the assignment."""
-    return BuildTask(name, chapter, goal, hint, **fields)
-
-
-@dataclass(frozen=True)
-class Scenario:
-    """The working application of a drill, on one platform.
-
-    The script `prepare` runs once, and `deploy` again after each change to `files`, of which the
-    first is the main file. The learner gets the files if `redeploy` says how to apply them.
-    The script `companion` starts one Companion, given as `<name>`, `<network>` and `<command>`.
-    The script `companion_service` follows it for a Companion that listens on a port.
-    `shells` returns the running instances of a role: web, api, client or a companion's. `url` is
-    the web tier's address, and `visit` the prefix of a command that is to run in the client.
-    The script `history` stores the earlier orders after the first deployment.
-    A scenario without a `url` has no companions, and its `visit`, if any, is a whole command.
-    """
-
-    name: str
+    platform: Platform
     description: str
-    files: Mapping[str, str]
-    prepare: str
-    companion: str
-    deploy: str
-    redeploy: str
-    url: str
-    visit: str
     first_hint: str
-    shells: Callable[[App, str], list[Shell]]
-    requirements: tuple[Goal, ...]
-    faults: tuple[Fault | BuildTask, ...]
-    disturbance: Disturbance | None = None
+    """Where to look, whichever variant it is."""
+    goals: Sequence[Goal]
+    variants: Sequence[Variant] = ()
+    files: Mapping[str, str] = field(default_factory=dict)
+    prepare: str = ""
+    deploy: str = ""
+    """The script that runs again after a change to the files. A fault may make it fail."""
     history: str = ""
-    companion_service: str = ""
+    redeploy: str = ""
+    """The command with which the student applies the files. Without one, they get no files."""
+    visit: str = ""
+    """The command with which the student sees the symptom."""
     draw: Draw | None = None
-    needs: tuple[Need, ...] = ("user-ids",)
-    platform: Platform = "docker"
+    needs: tuple[Need, ...] = ()
+    workers: int = 1
+    """The size of the swarm that is started, if the lab has none, besides its manager."""
+    disturbance: Disturbance | None = None
+    loss: Callable[[App], str] | None = None
+    """Returns a sentence on what a goal needs and the student has destroyed for good, or ""."""
+    restoration: Callable[[App], str] | None = None
+    """Returns the script that reverts the student's changes outside the scene's namespaces."""
+    after_stop: str = ""
+    """The script that brings back what a stop of the lab removes, before any fault is put back."""
+    roles: Callable[[App, str], list[Shell]] | None = None
+    """Returns the running instances of a role, if they are not those of its placeholder's value."""
+    name: str = ""
+    """What a drill's title calls it; by default, its platform."""
+    url: str = ""
+    """The address of the shop's web tier. With it, the seed adds companions, and `visit` is only
+    the prefix of a command that is to run in the client."""
+    companion: str = ""
+    """The script that starts one Companion, given as `<name>`, `<network>` and `<command>`."""
+    companion_service: str = ""
+    """The script that follows it for a Companion that listens on a port."""
+
+    def __post_init__(self) -> None:
+        if not self.name:
+            object.__setattr__(self, "name", self.platform)
+
+    def shells(self, app: App, role: str) -> list[Shell]:
+        """Return the running instances of a role: `<role>`, or in Compose `<role_service>`."""
+        if self.roles:
+            return self.roles(app, role)
+        name = app[f"{role}_service" if self.platform == "compose" else role]
+        return find_shells(app.world, self.platform, app["app"], name)
 
 
-class Setting(Protocol):
-    """What a goal may ask of a drill's Scenario or an incident's Scene."""
+class Incident:
+    """An exercise's level, in which each student gets one variant of its scenes.
 
-    @property
-    def platform(self) -> Platform: ...
+    The incidents of one exercise differ in their `suffix`, a letter that ends their objects' names.
+    `subjects` are the names of what its faults break apart from those objects, such as a node.
+    labkit's own have a `chapter` and a `topic`, under which their variants can be practised.
+    """
 
-    @property
-    def files(self) -> Mapping[str, str]: ...
-
-    @property
-    def shells(self) -> Callable[[App, str], list[Shell]]: ...
+    def __init__(
+        self,
+        name: str,
+        *scenes: Scene,
+        suffix: str = "",
+        subjects: tuple[str, ...] = (),
+        chapter: str = "",
+        topic: str = "",
+    ) -> None:
+        self.name, self.scenes, self.suffix, self.subjects = name, scenes, suffix, subjects
+        self.chapter, self.topic = chapter, topic
+        self.variants = {
+            variant.name: (scene, variant) for scene in scenes for variant in scene.variants
+        }
+        """Each variant with its scene, by name."""
+        for _, variant in self.variants.values():
+            if not (variant.report and variant.evidence.answer):
+                missing = "evidence" if variant.report else "report"
+                raise TypeError(f"the variant {variant.name} needs the argument {missing!r}")
+        self.file: Path | None = None
+        """The instructor's file that declares it, or None for one of labkit's."""
 
 
 @dataclass(frozen=True)
@@ -280,7 +309,7 @@ class App:
     """The application of a drill or an incident as it runs in a lab, for one round of judging."""
 
     world: World
-    scenario: Setting
+    scene: Scene
     values: Mapping[str, str]
     _shells: dict[str, list[Shell]] = field(default_factory=dict)
 
@@ -298,14 +327,14 @@ class App:
         """
         name = self.fill(name)
         with recording():
-            for shell in find_shells(self.world, self.scenario.platform, self["app"], name):
+            for shell in find_shells(self.world, self.scene.platform, self["app"], name):
                 return shell(["sh", "-c", self.fill(script)])
         raise Missing(f"{name} runs", found=f"{name} is not running")
 
     def shells(self, role: str) -> list[Shell]:
         """Return the running instances of a role. The requirement fails if there is none."""
         if role not in self._shells:
-            self._shells[role] = self.scenario.shells(self, role)
+            self._shells[role] = self.scene.shells(self, role)
         if shells := self._shells[role]:
             return shells
         raise Missing(f"{self[role]} runs", found=f"{self[role]} is not running")

@@ -20,8 +20,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.client import LabClient
 from labkit.practice.drills.drill import Drill
-from labkit.practice.drills.model import Fault
-from labkit.practice.drills.scene import Variant
+from labkit.practice.drills.model import Variant
 from labkit.records.labs.drill_records import (
     DRILL_VERSION,
     is_interrupted,
@@ -46,13 +45,13 @@ class RelapseRecord:
         is_lesson = self._paths != self._paths.own
         self.faults = [
             fault
-            for fault in drill.injected
+            for fault in drill.faults
             if fault.relapse and not (is_lesson and fault.relapse.is_resumed)
         ]
         """The faults that a stop of this lab heals."""
-        self.after_stop = drill.scene.after_stop if drill.scene else ""
+        self.after_stop = drill.scene.after_stop
 
-    def watch(self, faults: list[Fault | Variant]) -> None:
+    def watch(self, faults: list[Variant]) -> None:
         """Record that these faults are in effect now, and that the others are repaired."""
         carriers = {fault.name: self._carrier(fault) for fault in faults}
         self._write(self._boot()["boot"] if faults else "", carriers)
@@ -60,7 +59,7 @@ class RelapseRecord:
     def exists(self) -> bool:
         return bool(read_records(self._paths, self._drill.values["app"]))
 
-    def mark_healed(self, faults: list[Fault | Variant]) -> None:
+    def mark_healed(self, faults: list[Variant]) -> None:
         """Record that these faults must be injected again, whatever their carriers are now."""
         self._write("", {fault.name: _ANY for fault in faults})
 
@@ -74,7 +73,7 @@ class RelapseRecord:
             return False
         return bool(records[0].get("complete_in") != self._boot()["boot"])
 
-    def take_healed(self) -> list[Fault | Variant]:
+    def take_healed(self) -> list[Variant]:
         """Return the faults that a stop has removed, and that must be injected again.
 
         Every call returns them until `watch` records that they are back.
@@ -94,12 +93,12 @@ class RelapseRecord:
     def _boot(self) -> JsonDict:
         return dict(self._lab.json("GET", "/v1/boot"))
 
-    def _has(self, fault: Fault | Variant, carrier: str) -> bool:
+    def _has(self, fault: Variant, carrier: str) -> bool:
         """Return whether a fault's recorded carrier is still there."""
         assert fault.relapse is not None
         return not fault.relapse.carrier or carrier in (_ANY, self._carrier(fault))
 
-    def _carrier(self, fault: Fault | Variant) -> str:
+    def _carrier(self, fault: Variant) -> str:
         assert fault.relapse is not None
         identifiers = self._query(fault.relapse.carrier).strip()
         return f"{identifiers} {self._boot()['first_starts'].get(identifiers, '')}"

@@ -40,10 +40,9 @@ from labkit.lessons.recording.command_line import CommandLine
 from labkit.lessons.recording.incident_restarts import is_named_after
 from labkit.practice.drills.catalog.shop import PAGE, WRONG_PAGE
 from labkit.practice.drills.cleanup import file_entry, owner_of, remove_drill, trash_edited
-from labkit.practice.drills.drill import DEPLOY_SCRIPT, Drill, Problem
-from labkit.practice.drills.model import App, BuildTask, Fault, Need
+from labkit.practice.drills.drill import DEPLOY_SCRIPT, Drill
+from labkit.practice.drills.model import App, Need, Variant
 from labkit.practice.drills.relapse import RelapseRecord
-from labkit.practice.drills.scene import Variant
 from labkit.practice.drills.scripts import command_lines
 from labkit.records.labs.labs import current_lab
 
@@ -109,7 +108,7 @@ class Runner:
         self._lab = LabClient(timeout_s=None)
         self._kube_clients: dict[Any, Any] = {}
         self.world = world or local_world("drill", seed=drill.seed)
-        if not drill.scenario.redeploy:
+        if not drill.scene.redeploy:
             parent = self._paths.home / "drills"
         self.directory = (drill.parent or parent) / drill.values["directory"]
         self.observation = ""
@@ -237,13 +236,13 @@ class Runner:
         taken = [name for _, name in self._objects()]
         if self.directory.is_file() or any(self.directory.glob("*")):
             taken.append(str(self.directory))
-        needs_new_swarm = self.drill.scenario.platform == "swarm" and not self.drill.is_incident
+        needs_new_swarm = self.drill.scene.platform == "swarm" and not self.drill.is_incident
         if needs_new_swarm and self._is_in_swarm():
             raise Conflict(
                 "a Swarm drill creates its own swarm, and the lab host is already in one",
                 hint="when you no longer need that swarm: %docker swarm leave --force",
             )
-        if self.drill.scenario.platform == "kubernetes":
+        if self.drill.scene.platform == "kubernetes":
             self._start_cluster()
             names = " ".join(self.drill.namespaces)
             taken += self.run(f"kubectl get namespace {names} --ignore-not-found -o name").split()
@@ -255,7 +254,7 @@ class Runner:
 
     def deploy(self, files: dict[str, str], *, check: bool = True) -> str:
         """Write files and deploy them. In a drill by hand, the script is run but never written."""
-        files, script = dict(files), self.drill.scenario.deploy
+        files, script = dict(files), self.drill.scene.deploy
         if self.drill.is_by_hand:
             script = files.pop(DEPLOY_SCRIPT)
         self.write(files)
@@ -269,17 +268,17 @@ class Runner:
         self.write(drill.given_files(broken=broken))
         if "gateway" in drill.needs:
             gateway.enable(str(self._paths.kubeconfig))
-        if drill.scenario.platform == "swarm":
+        if drill.scene.platform == "swarm":
             self._start_swarm()
         self.run(drill.prepare)
         self.deploy_output = self.deploy(drill.files(broken=broken), check=not broken)
         if drill.is_in_state:
             self.write(drill.given_files(broken=broken))
-        if all(fault.has_history for fault in drill.faults if isinstance(fault, Fault)):
-            self.run(drill.scenario.history)
-        if not broken or not (drill.shop or drill.is_incident):
+        if all(fault.has_history for fault in drill.faults):
+            self.run(drill.scene.history)
+        if not broken or not (drill.scene.url or drill.is_incident):
             return
-        for fault in drill.injected:
+        for fault in drill.faults:
             self.run(fault.after)
         self.wait_ready()
         self.relapses.watch(self.relapses.faults)
@@ -306,7 +305,7 @@ class Runner:
             "If you had repaired it without a check, repeat that."
         )
 
-    def _shows(self, fault: Fault | Variant) -> bool:
+    def _shows(self, fault: Variant) -> bool:
         return not self.drill.judge(fault.breaks, self.world).passed and bool(self.diagnose(fault))
 
     @contextlib.contextmanager
@@ -323,8 +322,8 @@ class Runner:
 
     def wait_ready(self) -> None:
         """Wait until a fault shows and the rest runs, and record what a visitor gets."""
-        if not self.drill.shop:
-            [fault] = self.drill.injected
+        if not self.drill.scene.url:
+            [fault] = self.drill.faults
             if not wait_until(partial(self._shows, fault), _READY_S, every_s=_POLL_S):
                 raise CommandError(self.NO_EFFECT, hint="%lab doctor")
             return
@@ -332,12 +331,12 @@ class Runner:
             problem = self.drill.judge(PAGE, self.world).found or "its fault has no effect"
             raise CommandError(f"the drill did not become ready: {problem}", hint="%lab doctor")
         first, *others = self.drill.faults
-        if isinstance(first, Fault) and first.http_status and not others:  # another may mask it
+        if first.http_status and not others:  # another may mask it
             # nginx starts with the cluster's first route. A slow pull must not lose the drill.
             with contextlib.suppress(CannotJudge):
                 wait_until(partial(self._shows_http_status, first), _READY_S, every_s=_POLL_S)
 
-    def _shows_http_status(self, fault: Fault) -> bool:
+    def _shows_http_status(self, fault: Variant) -> bool:
         return f" {fault.http_status} " in self.drill.judge(fault.breaks, self.world).found
 
     def _is_ready(self) -> bool:
@@ -347,7 +346,7 @@ class Runner:
         page = self.drill.judge(PAGE, self.world)  # also leaves a trace in the logs
         if self.drill.values["client"] in page.found:
             return False
-        outages = [fault for fault in faults if isinstance(fault, Fault) and fault.breaks is PAGE]
+        outages = [fault for fault in faults if fault.breaks is PAGE]
         if page.passed == bool(outages):
             return False
         is_proxied = "proxy" in self.drill.values
@@ -362,7 +361,7 @@ class Runner:
         previous, self.observation = self.observation, page.found
         return is_answered or previous == page.found
 
-    def diagnose(self, fault: Fault | Variant) -> str:
+    def diagnose(self, fault: Variant) -> str:
         """Return the output of a fault's diagnosis, or "" if it does not show the fault."""
         output = self.run(fault.diagnose, check=False)
         if re.search(_POD_EVENT, output):  # events outlive the pods that a repair has replaced
@@ -372,15 +371,15 @@ class Runner:
             )
         return output if re.search(self.drill.fill(fault.shows), output) else ""
 
-    def remaining_faults(self) -> list[Problem]:
+    def remaining_faults(self) -> list[Variant]:
         """Return the faults that show now: neither repaired, nor masked by another problem."""
         drill = self.drill
         faults = [f for f in drill.faults if not drill.judge(f.breaks, self.world).passed]
         return list(filter(self._is_confirmed, faults))
 
-    def _is_confirmed(self, fault: Problem) -> bool:
+    def _is_confirmed(self, fault: Variant) -> bool:
         """Return whether the diagnosis shows a fault. Its goal can fail for another reason."""
-        return isinstance(fault, BuildTask) or bool(self.diagnose(fault))
+        return fault.is_task or bool(self.diagnose(fault))
 
     def check(self) -> Checklist:
         """Judge the drill. While every requirement is met, disturb it and judge it again."""
@@ -399,26 +398,27 @@ class Runner:
             return output
         if drill.is_by_hand:
             return output + self.run(replacement_script(drill))
-        return output + self.run(drill.scenario.deploy)
+        return output + self.run(drill.scene.deploy)
 
     def remove(self, *, with_work: bool = False) -> list[str]:
         """Remove the drill's objects and files, and return sentences on what was kept.
 
         `with_work` also removes what the learner has added to it (`remove_drill`).
         """
-        is_kubernetes = self.drill.scenario.platform == "kubernetes"
+        is_kubernetes = self.drill.scene.platform == "kubernetes"
         state = self._lab.json("GET", "/v1/kube")["state"] if is_kubernetes else "absent"
         if state == "stopped":
             self._start_cluster()
-        scene = self.drill.scene if self.directory.exists() else None
-        if scene:
-            self.run(self.drill.variant.undo, check=False)
+        scene, is_built = self.drill.scene, self.directory.exists()
+        if is_built:
+            for fault in self.drill.faults:
+                self.run(fault.undo, check=False)
         if state != "absent":
             self._start_cluster()  # a damaged control plane works only after the undo
-            app = App(self.world, self.drill.scenario, self.drill.values)
+            app = App(self.world, self.drill.scene, self.drill.values)
             for disturbance in self.drill.disturbances:  # of a check that was killed
                 disturbance.undo(app)
-            if scene and scene.restoration:
+            if is_built and scene.restoration:
                 self.run(scene.restoration(app), check=False)
         self.relapses.remove()
         return remove_drill(self.drill, self.directory, with_work=with_work)
@@ -447,11 +447,11 @@ class Runner:
 
     def _start_swarm(self) -> None:
         """Start a swarm, unless the lab has one, such as the exercise's own."""
-        if (scene := self.drill.scene) is None:
+        if not self.drill.is_incident:
             if not self._is_in_swarm():
                 self.run("docker swarm init")
         elif not self._lab.json("GET", "/v1/inventory")["swarm"]:
-            self.run(f"labkit swarm up --managers 1 --workers {scene.workers}")
+            self.run(f"labkit swarm up --managers 1 --workers {self.drill.scene.workers}")
 
     def _is_in_swarm(self) -> bool:
         return bool(self._docker.json("GET", "/info")["Swarm"]["LocalNodeState"] != "inactive")

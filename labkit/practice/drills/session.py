@@ -157,7 +157,7 @@ def open_runner(call: Call, drill: Drill, parent: str) -> Iterator[Runner]:
         if not inherited.is_in_lesson():
             inherited.set_aside()
         client = Client.from_environment()
-        is_on_swarm = drill.is_incident and drill.scenario.platform == "swarm"
+        is_on_swarm = drill.is_incident and drill.scene.platform == "swarm"
         works_on_nodes = is_on_swarm or "nodes" in drill.needs
         if not (client.is_local_lab or (works_on_nodes and client.lab_node)):
             raise Conflict(
@@ -204,7 +204,7 @@ def is_gone(call: Call, runner: Runner) -> bool:
 
     A stopped cluster is started, and the drill's pods get time to run again.
     """
-    if runner.drill.scenario.platform != "kubernetes":
+    if runner.drill.scene.platform != "kubernetes":
         return not runner.has_docker_objects()
     state = call.client.json("GET", "/v1/kube")["state"]
     if state == "absent":
@@ -258,7 +258,7 @@ def describe(call: Call, drill: Drill, parent: str, observation: str = "") -> st
 
     `observation` is what a visitor got when the drill was built.
     """
-    scenario = drill.scenario
+    scene = drill.scene
     lines = [drill.description, ""]
     has_outage = any(fault.breaks is PAGE for fault in drill.faults)
     for fault in drill.faults:
@@ -268,7 +268,7 @@ def describe(call: Call, drill: Drill, parent: str, observation: str = "") -> st
             lines.append(line)
     if observation:
         lines += ["What a visitor got:", textwrap.indent(observation, "    ")]
-    if scenario.visit:
+    if scene.visit:
         subject = "it" if drill.incident and drill.incident.file else "the shop"
         lines += ["", f"To visit {subject}:", f"    {as_typed(call, from_outside(drill.visit))}"]
     if drill.is_by_hand:
@@ -276,10 +276,10 @@ def describe(call: Call, drill: Drill, parent: str, observation: str = "") -> st
             "Its containers were started by hand, and there is no script for that. The image and "
             "the variables came from the files in <directory>."
         )
-    elif scenario.redeploy:
+    elif scene.redeploy:
         lines += [
             "It was deployed from the files in <directory>. After you change them:",
-            textwrap.indent(as_typed(call, from_outside(scenario.redeploy)), "    "),
+            textwrap.indent(as_typed(call, from_outside(scene.redeploy)), "    "),
         ]
     lines += ["", "When you are done, all of this must hold:"]
     lines += [f"  - {requirement.title}" for requirement in drill.requirements]

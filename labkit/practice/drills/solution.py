@@ -7,20 +7,19 @@ import textwrap
 
 from labkit.commands.grammar.tree import Call
 from labkit.practice.drills import session
-from labkit.practice.drills.drill import Drill, Problem
-from labkit.practice.drills.model import BuildTask
+from labkit.practice.drills.drill import Drill
+from labkit.practice.drills.model import Variant
 from labkit.practice.drills.runner import Runner, replacement_script
-from labkit.practice.drills.scene import Variant
 from labkit.practice.drills.session import say
 
 _OUTPUT_LINES = 14
 
 
-def lesson(drill: Drill, fault: Problem) -> str:
+def lesson(drill: Drill, fault: Variant) -> str:
     """Return a fault's cause, and the chapter that teaches it."""
-    cause = "" if isinstance(fault, BuildTask) else f"Cause: {drill.fill(fault.cause)}\n"
-    source = drill.incident if isinstance(fault, Variant) else fault
-    chapter = session.chapter_title(source.chapter) if source else ""
+    cause = "" if fault.is_task else f"Cause: {drill.fill(fault.cause)}\n"
+    source = drill.incident or fault
+    chapter = session.chapter_title(source.chapter)
     return f"{cause}Taught in chapter {chapter}." if chapter else cause.strip()
 
 
@@ -44,11 +43,11 @@ def show_solution(
     [fault] = drill.faults
     say(call, lesson(drill, fault))
     if diagnosis:
-        show("Diagnosis:", drill.injected[0].diagnose, diagnosis)
+        show("Diagnosis:", fault.diagnose, diagnosis)
     script = fault.repair or (replacement_script(drill) if drill.is_by_hand else "")
-    if not script or (isinstance(fault, BuildTask) and fault.healthy):
+    if not script or (fault.is_task and fault.healthy):
         say(call, "Change:", textwrap.indent(difference(drill), "    "))
-    show("Solution:" if drill.is_task else "Repair:", script or drill.scenario.redeploy, result)
+    show("Solution:" if drill.is_task else "Repair:", script or drill.scene.redeploy, result)
     say(call, "")
 
 
@@ -69,7 +68,7 @@ def solve(runner: Runner) -> tuple[str, str]:
 
 def run_diagnosis(runner: Runner) -> str:
     """Return the output of a drill's diagnosis. A build-it task has none."""
-    return "".join(runner.run(fault.diagnose, check=False) for fault in runner.drill.injected)
+    return "".join(runner.run(fault.diagnose, check=False) for fault in runner.drill.faults)
 
 
 def difference(drill: Drill) -> str:

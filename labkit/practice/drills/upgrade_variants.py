@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from labkit.practice.drills.scene import Incident
+from labkit.practice.drills.model import Incident
 
 _VARIANTS_OF_0_8 = {
     "access": "access-binding-subject access-borrowed-account access-read-only-root "

@@ -12,7 +12,7 @@ from labkit.base.errors import InvalidParameter, NotFound
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident_file import load_incidents
-from labkit.practice.drills.scene import Incident
+from labkit.practice.drills.model import Incident
 from labkit.practice.drills.upgrade_variants import unlisted_variants
 from labkit.records.course.incident_files import INCIDENTS_FILE, read_variant_lists, read_withdrawn
 from labkit.records.labs.incident_records import VariantRecord

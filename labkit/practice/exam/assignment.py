@@ -26,7 +26,6 @@ from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.drills.catalog.kube_requirements import INGRESS
 from labkit.practice.drills.catalog.starters import STARTER
 from labkit.practice.drills.drill import topic_of_fault
-from labkit.practice.drills.model import BuildTask
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.session import say
 from labkit.practice.exam.cli import DOMAINS
@@ -76,7 +75,7 @@ def build_task(seed: int, kinds: Sequence[str]) -> Runner:
 
 def collect_files(runner: Runner) -> None:
     """Pass a task's files as answers to its check, which runs outside the sandbox."""
-    for name in runner.drill.scenario.files:
+    for name in runner.drill.scene.files:
         with suppress(OSError, InvalidParameter):  # the check reports it as empty
             record(f"file {name}", read_text(runner.directory / name)[:_MAX_ANSWER])
 
@@ -88,7 +87,7 @@ def judge_task(world: World, kinds: Sequence[str]) -> list[Verdict]:
     with tempfile.TemporaryDirectory() as parent:
         drill = variant(world.seed, kinds, Path(parent))
         with closing(Runner(drill, Path(parent), world)) as runner:
-            for name in drill.scenario.files:
+            for name in drill.scene.files:
                 path = runner.directory / name
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_text(str(world.answer(f"file {name}", "")), encoding="utf-8")
@@ -96,10 +95,10 @@ def judge_task(world: World, kinds: Sequence[str]) -> list[Verdict]:
 
 
 def _why_unfit(kind: str) -> str:
-    scenario, fault = FAULTS[kind]
+    scene, fault = FAULTS[kind]
     if fault.breaks is INGRESS or "gateway" in fault.needs:
         return _NO_PROXY
-    if scenario.name == STARTER:
+    if scene.name == STARTER:
         return "it is a first drill, for practice"
     if "memory" in fault.needs:
         return "not every lab enforces memory limits"
@@ -109,7 +108,7 @@ def _why_unfit(kind: str) -> str:
 def _kinds(task: str) -> list[str]:
     """Return the kinds of drill that an argument stands for, or none if it is an exercise."""
     fit = {name: fault for name, (_, fault) in FAULTS.items() if not _why_unfit(name)}
-    to_build = [name for name, fault in fit.items() if isinstance(fault, BuildTask)]
+    to_build = [name for name, fault in fit.items() if fault.is_task]
     if task in DOMAINS:
         return [name for name in to_build if fit[name].domain == task]
     if task in TOPICS:

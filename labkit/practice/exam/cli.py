@@ -25,7 +25,7 @@ from labkit.practice.drills import session
 from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.location import announce, in_lab_of
-from labkit.practice.drills.model import BuildTask, Fault
+from labkit.practice.drills.model import Variant
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.session import open_runner, program, say
 from labkit.practice.drills.solution import replay, run_diagnosis, show_solution, solve
@@ -150,8 +150,10 @@ def choose_tasks(seed: int) -> list[Drill]:
     random = Random(f"exam {seed}")  # noqa: S311 - must be repeatable
     names = []
     for domain, (_, _, count) in DOMAINS.items():
-        for kind, size in ((BuildTask, _BUILD_TASKS), (Fault, count - _BUILD_TASKS)):
-            deck = [f.name for _, f in FAULTS.values() if f.domain == domain and type(f) is kind]
+        for is_task, size in ((True, _BUILD_TASKS), (False, count - _BUILD_TASKS)):
+            deck = [
+                f.name for _, f in FAULTS.values() if f.domain == domain and f.is_task == is_task
+            ]
             dealer.shuffle(deck)
             names += [deck[(position * size + index) % len(deck)] for index in range(size)]
     random.shuffle(names)
@@ -163,7 +165,7 @@ def choose_tasks(seed: int) -> list[Drill]:
     return list(by_namespace.values())
 
 
-def _kind_of(task: Drill) -> Fault | BuildTask:
+def _kind_of(task: Drill) -> Variant:
     return FAULTS[task.names[0]][1]
 
 

@@ -75,7 +75,7 @@ def _supplied_text(
             texts += [*strings_in(entry), *filter(None, variables.values())]
     for drill in drills.values():
         # Their statements, files, scripts and repairs.
-        texts += [*drill.values.values(), drill.fill(f"{drill.scenario!r} {drill.faults!r}")]
+        texts += [*drill.values.values(), drill.fill(f"{drill.scene!r} {drill.faults!r}")]
     for path in (directory / UNOPENED).rglob("*"):
         with suppress(OSError):  # a directory
             texts.append(path.read_text(encoding="utf-8", errors="replace"))

@@ -52,7 +52,7 @@ def test_an_edit_is_handed_in(name, deployed_in, points, own_lab, tmp_path, monk
             for file, text in drill.given_files(broken=False).items():
                 if (directory / file).read_text() != text:
                     (directory / file).write_text(text)
-            command = drill.fill(drill.scenario.redeploy)
+            command = drill.fill(drill.scene.redeploy)
             if deployed_in[drill.names[0]] == "cell":
                 student.run(f"{cell_id}-repair", f"%{command}")
             else:

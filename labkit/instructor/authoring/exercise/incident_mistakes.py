@@ -16,8 +16,7 @@ from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.incident_file import describe_error, load_incidents
 from labkit.practice.drills.instances import Platform
-from labkit.practice.drills.model import Goal, Need
-from labkit.practice.drills.scene import Incident
+from labkit.practice.drills.model import Goal, Incident, Need
 from labkit.practice.drills.scripts import command_lines
 from labkit.practice.drills.variants import Offer, find_offer
 from labkit.records.course.incident_files import INCIDENTS_FILE, read_variant_lists, read_withdrawn

@@ -56,8 +56,8 @@ def _show(call: Call, offer: Offer) -> None:
         seed = offer.seed_of(name)
         drill = offer.drill(seed)
         variant, evidence = drill.variant, evidence_of(drill)
-        repair = script_cells(drill, variant.repair or drill.scenario.redeploy)
-        if drill.scenario.redeploy and variant.edit:
+        repair = script_cells(drill, variant.repair or drill.scene.redeploy)
+        if drill.scene.redeploy and variant.edit:
             repair.insert(0, difference(drill))
         say(
             call,

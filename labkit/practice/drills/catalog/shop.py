@@ -1,4 +1,4 @@
-"""The shop that every scenario runs: its program, its seeded values and its common requirements."""
+"""The shop that every scene runs: its program, its seeded values and its common requirements."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from labkit.lessons.checks.state.commands import recording
 from labkit.lessons.checks.state.engine_view import Container
 from labkit.lessons.checks.state.errors import Missing
 from labkit.practice.drills.instances import Shell, shells_in
-from labkit.practice.drills.model import App, Companion, Disturbance, Goal, Scenario
+from labkit.practice.drills.model import App, Companion, Disturbance, Goal
 
 SERVER = Path(__file__).with_name("server.sh").read_text(encoding="utf-8")
 SERVER_PIDS = "$(for p in /proc/[0-9]*; do [ $p/cwd -ef /tmp/www ] && basename $p; done)"
@@ -167,8 +167,7 @@ def container_shells(app: App, containers: Iterable[Container]) -> list[Shell]:
 
 def shop_url(app: App) -> str:
     """Return the address of the shop's web tier."""
-    assert isinstance(app.scenario, Scenario)
-    return app.scenario.url
+    return app.scene.url
 
 
 def notices_outage(shell: Shell, command: Sequence[str]) -> bool:

@@ -30,7 +30,6 @@ from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.drills.catalog.kube_requirements import ROLLED_OUT
 from labkit.practice.drills.catalog.shop import PAGE
 from labkit.practice.drills.drill import Drill
-from labkit.practice.drills.model import Fault
 from labkit.practice.drills.runner import Runner
 from labkit.views.connection.findings import findings_text
 from tests.lab.conftest import Lab, private_lab
@@ -150,7 +149,7 @@ def act(name: str, parent: Path, action: str) -> Answer:
         if action == "inject":
             runner.ensure_unused()
             runner.build()
-        elif action == "visit" and drill.scenario.url:
+        elif action == "visit" and drill.scene.url:
             runner.wait_ready()
         elif action == "repair":
             runner.repair()
@@ -159,7 +158,7 @@ def act(name: str, parent: Path, action: str) -> Answer:
             runner.remove()
     asked_s, report = time.time(), Report("nothing")
     if action == "inject":
-        report = explain_lab(drill.values["app"] if drill.scenario.name == "kubernetes" else "")
+        report = explain_lab(drill.values["app"] if drill.scene.name == "kubernetes" else "")
     return Answer(asked_s, report, None, None)
 
 
@@ -182,7 +181,7 @@ def has_healed(name: str, text: str) -> bool:
 def follow_drill(name: str, perform: Callable[[str], Answer], answers: list[Answer]) -> list[str]:
     """Inject a drill's fault, let it act and repair it. Return the wrong answers in that time."""
     drill = drill_of(name)
-    pattern = "" if drill.scenario.name == "swarm" else drill.values["app"]
+    pattern = "" if drill.scene.name == "swarm" else drill.values["app"]
 
     def since(start: Answer) -> list[str]:
         return [answer.about(pattern) for answer in answers if answer.asked_s > start.asked_s]
@@ -230,16 +229,14 @@ def test_a_sample_of_the_drills(lab: Lab, tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
-@pytest.mark.parametrize("scenario", ["starter", "docker", "compose", "swarm", "kubernetes"])
-def test_every_drill(lab: Lab, tmp_path: Path, scenario: str) -> None:
-    names = [
-        n for n, (s, fault) in FAULTS.items() if s.name == scenario and isinstance(fault, Fault)
-    ]
-    if scenario == "kubernetes":  # what all drills share is set up once, not by six at a time
+@pytest.mark.parametrize("scene", ["starter", "docker", "compose", "swarm", "kubernetes"])
+def test_every_drill(lab: Lab, tmp_path: Path, scene: str) -> None:
+    names = [n for n, (s, fault) in FAULTS.items() if s.name == scene and not fault.is_task]
+    if scene == "kubernetes":  # what all drills share is set up once, not by six at a time
         assert lab.request("POST", "/v1/kube", {"nodes": 0, "hollow": 0}, lab=True)[0] == 200
         gateway.enable(str(lab.paths.kubeconfig))
     # A Swarm drill makes the lab host a swarm of its own.
-    assert_follows_drills(names, tmp_path, jobs=1 if scenario == "swarm" else 6)
+    assert_follows_drills(names, tmp_path, jobs=1 if scene == "swarm" else 6)
 
 
 # -- the recorded Pods ---------------------------------------------------------------------------

@@ -25,11 +25,11 @@ from labkit.lessons.checks.state.world import World
 from labkit.lessons.progress.review import cards
 from labkit.lessons.progress.store import TOPICS
 from labkit.practice.drills.assignment import judge_assignment
-from labkit.practice.drills.catalog import FAULTS, SCENARIOS
+from labkit.practice.drills.catalog import FAULTS, SHOPS
 from labkit.practice.drills.catalog.kube_requirements import ROLLED_OUT
 from labkit.practice.drills.catalog.shop import COMPANIONS_RUN, PAGE
 from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
-from labkit.practice.drills.model import Fault, Goal
+from labkit.practice.drills.model import Goal
 from labkit.practice.drills.runner import Runner
 from labkit.practice.exam.cli import DOMAINS, choose_tasks
 from labkit.records.course.course_directory import course_files
@@ -84,7 +84,7 @@ def labkit(lab: Lab, cwd: Path, line: str) -> subprocess.CompletedProcess[str]:
 def inventory(runner: Runner) -> list[str]:
     listing = "docker ps -aq\ndocker images -aq\ndocker volume ls -q\n"
     listing += "docker network ls --format {{.Name}}\ndocker info -f {{.Swarm.LocalNodeState}}"
-    if runner.drill.scenario.platform == "kubernetes":
+    if runner.drill.scene.platform == "kubernetes":
         listing = "kubectl get namespaces,crds,nodes,storageclasses -o name"
     # The first swarm's gateway bridge stays, as with Docker, and so do the cluster's add-ons.
     names = set(runner.run(listing).split()) - {"docker_gwbridge", "namespace/ingress-nginx"}
@@ -113,7 +113,7 @@ def built(drill: Drill, parent: Path, *, broken: bool = True) -> Iterator[Runner
 
 def settling_time_s(drill: Drill) -> float:
     """Return how long to watch for what an orchestrator does after a command has returned."""
-    return 0.0 if drill.scenario.name == "docker" else 2.0
+    return 0.0 if drill.scene.name == "docker" else 2.0
 
 
 def eventually(condition: Callable[[], bool]) -> bool:
@@ -145,9 +145,9 @@ def attempt(runner: Runner, repair: str | tuple[str, ...]) -> None:
     for old, new in zip(map(drill.fill, repair[::2]), map(drill.fill, repair[1::2]), strict=True):
         assert sum(text.count(old) for text in files.values()) == 1, old
         files = {path: text.replace(old, new) for path, text in files.items()}
-    if drill.scenario.name == "compose":
+    if drill.scene.name == "compose":
         runner.write(files)
-        runner.run(f"{drill.scenario.deploy} --build", check=False)
+        runner.run(f"{drill.scene.deploy} --build", check=False)
     else:
         runner.deploy(files, check=False)
 
@@ -164,16 +164,16 @@ def assert_shows_its_fault(runner: Runner) -> None:
     [fault] = drill.faults
     verdict = drill.judge(fault.breaks, runner.world)
     assert not verdict.passed
-    if isinstance(fault, Fault):
+    if not fault.is_task:
         assert not fault.http_status or f" {fault.http_status} " in verdict.found
         assert runner.diagnose(fault)
     if seconds := settling_time_s(drill):  # it is not merely still starting
         assert not passes_within(runner, seconds)
-    if drill.scenario.url:
+    if drill.scene.url:
         assert kind_of(runner.observation) == kind_of(drill.judge(PAGE, runner.world).found)
     if fault.name in CONNECTION_FAULTS:
         assert_is_diagnosed(runner)
-    if isinstance(fault, Fault) and fault.in_state:
+    if fault.in_state:
         given = {path.name: path.read_text() for path in runner.directory.iterdir()}
         assert given == drill.given_files(broken=False)
         assert "deploy.sh" not in given
@@ -188,7 +188,7 @@ def drill_with(name: str) -> Drill:
     def fits(drill: Drill) -> bool:
         if needs_wiki and "wiki" not in drill.values:
             return False
-        return not drill.scenario.url or ("proxy" in drill.values) == is_proxied
+        return not drill.scene.url or ("proxy" in drill.values) == is_proxied
 
     seeds = itertools.count(zlib.crc32(f"{name} {SEED}".encode()))
     return next(filter(fits, (Drill(seed, (name,)) for seed in seeds)))
@@ -241,20 +241,20 @@ def goals_to_refuse(name: str) -> list[Goal]:
     Over all kinds, these are all requirements except those that a broken shop already fails.
     """
     kinds: dict[Goal, str] = {}
-    for kind, (scenario, fault) in FAULTS.items():
-        standing = (*scenario.requirements, COMPANIONS_RUN) if scenario.url else ()
+    for kind, (scene, fault) in FAULTS.items():
+        standing = (*scene.goals, COMPANIONS_RUN) if scene.url else ()
         for goal in (*standing, fault.breaks, *fault.keeps):
             if goal not in kinds or goal.title.startswith(REFUSED_IN.get(kind, ())):
                 kinds[goal] = kind
-    broken = {fault.breaks for _, fault in FAULTS.values() if isinstance(fault, Fault)}
+    broken = {fault.breaks for _, fault in FAULTS.values() if not fault.is_task}
     return [goal for goal, kind in kinds.items() if kind == name and goal not in broken]
 
 
 def replaces_everything(drill: Drill, repair: str | tuple[str, ...]) -> bool:
     """Return whether an attempt has the same effect whatever was tried before it."""
     [fault] = drill.faults
-    redeploys = isinstance(repair, tuple) and drill.scenario.name == "docker"
-    has_later_step = isinstance(fault, Fault) and fault.after
+    redeploys = isinstance(repair, tuple) and drill.scene.name == "docker"
+    has_later_step = fault.after
     return (
         redeploys and not has_later_step and fault.name != "stale-tag"
     )  # the right tag would stay
@@ -287,11 +287,11 @@ def test_only_a_real_repair_passes(name: str, tmp_path: Path) -> None:
     assert not untested, "add a wrong answer that fails these to drill_fakes.py"
 
 
-@pytest.mark.parametrize("name", cases(scenario.faults[0].name for scenario in SCENARIOS))
+@pytest.mark.parametrize("name", cases(scene.variants[0].name for scene in SHOPS))
 def test_the_healthy_shop_passes_and_a_prepared_page_does_not(name: str, tmp_path: Path) -> None:
     with built(drill_with(name), tmp_path, broken=False) as runner:
         assert_passes(runner)
-        fake = STATIC_FAKES[runner.drill.scenario.name]
+        fake = STATIC_FAKES[runner.drill.scene.name]
         assert_refuses(runner, Wrong(fake, ("the order did not reach",)))
 
 
@@ -327,9 +327,7 @@ def test_another_right_repair_passes(name: str, tmp_path: Path) -> None:
     "name",
     # For the other kinds, the healthy system is the shop's, or what the repair deploys.
     cases(
-        n
-        for n, (_, f) in FAULTS.items()
-        if (f.extra or f.healthy) and f.repair and isinstance(f, Fault)
+        n for n, (_, f) in FAULTS.items() if (f.extra or f.healthy) and f.repair and not f.is_task
     ),
 )
 def test_the_healthy_system_passes(name: str, tmp_path: Path) -> None:
@@ -394,7 +392,7 @@ def test_a_hint_skips_a_repaired_fault_and_counts_only_against_its_own(
     assert not labkit(lab, tmp_path, f"drill networks --faults 2 --seed {drill.seed}").returncode
     with contextlib.closing(Runner(Drill(drill.seed, names[1:]), tmp_path)) as runner:
         runner.write(runner.drill.files(broken=True))
-        runner.run(drill.scenario.deploy)
+        runner.run(drill.scene.deploy)
         labkit(lab, tmp_path, "drill hint")
         hints = " ".join(labkit(lab, tmp_path, "drill hint").stdout.split())
         assert remaining.hint in hints

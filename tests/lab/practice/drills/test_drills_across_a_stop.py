@@ -11,7 +11,7 @@ from labkit.client.lab_selection import selected
 from labkit.client.lesson_labs import use
 from labkit.client.ownership import record
 from labkit.client.shutdown import take_down
-from labkit.practice.drills.catalog import FAULTS, SCENARIOS
+from labkit.practice.drills.catalog import FAULTS, SHOPS
 from labkit.practice.drills.cleanup import owner_of
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.runner import Runner
@@ -28,12 +28,12 @@ RELAPSING = [name for name, (_, fault) in FAULTS.items() if getattr(fault, "rela
 
 
 def batches():
-    for scenario in SCENARIOS:
-        names = [name for name in FAULTS if FAULTS[name][0].name == scenario.name]
+    for scene in SHOPS:
+        names = [name for name in FAULTS if FAULTS[name][0].name == scene.name]
         # Each Swarm drill creates the swarm, and the others must share Docker's address pools.
-        size = 1 if scenario.name == "swarm" else 6
+        size = 1 if scene.name == "swarm" else 6
         for start in range(0, len(names), size):
-            yield pytest.param(names[start : start + size], id=f"{scenario.name}-{start:02}")
+            yield pytest.param(names[start : start + size], id=f"{scene.name}-{start:02}")
 
 
 @pytest.fixture
@@ -116,7 +116,7 @@ def test_a_fault_is_put_back_in_the_learners_own_lab(name, own, tmp_path, monkey
 
 
 def test_a_drill_without_a_record_of_its_objects_takes_its_swarm_along(practice, own, tmp_path):
-    name = next(name for name, (scenario, _) in FAULTS.items() if scenario.name == "swarm")
+    name = next(name for name, (scene, _) in FAULTS.items() if scene.name == "swarm")
     with ExitStack() as stack:
         [runner] = build(stack, [name], tmp_path).values()
         owner = owner_of(runner.drill)

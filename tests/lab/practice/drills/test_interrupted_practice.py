@@ -14,7 +14,6 @@ import pytest
 
 from labkit.base.polling import wait_until
 from labkit.practice.drills.drill import Drill
-from labkit.practice.drills.model import BuildTask
 from labkit.practice.drills.runner import Runner
 from labkit.practice.exam.cli import DOMAINS, choose_tasks
 from tests.lab.conftest import Lab
@@ -111,7 +110,7 @@ def test_an_exam_survives_a_kill_and_a_deleted_cluster(lab: Lab, tmp_path: Path)
     opened = labkit(lab, tmp_path, "exam task 1")
     assert "built again" in opened.stdout, opened.stderr
     with contextlib.closing(Runner(drill, tmp_path)) as runner:
-        assert isinstance(drill.faults[0], BuildTask) or runner.diagnose(drill.faults[0])
+        assert drill.faults[0].is_task or runner.diagnose(drill.faults[0])
         assert runner.run(namespace)
         assert not drill.is_solved(runner.world)
     _, weight, count = DOMAINS[drill.faults[0].domain]

@@ -108,7 +108,7 @@ def test_a_new_start_undoes_damage_outside_the_namespace(variant, practice, tmp_
     with ExitStack() as stack:
         runner = build(stack, variant, tmp_path)
         drill = runner.drill
-        assert drill.scenario.loss(App(runner.world, drill.scenario, drill.values)) == ""
+        assert drill.scene.loss(App(runner.world, drill.scene, drill.values)) == ""
         runner.run(OUTSIDE[variant])
         assert runner.remove() == []
         runner.ensure_unused()

@@ -65,7 +65,7 @@ def assert_is_refused(attempt, runner):
 
 def assert_names_the_loss(attempt, runner):
     drill = runner.drill
-    sentence = drill.scenario.loss(App(runner.world, drill.scenario, drill.values))
+    sentence = drill.scene.loss(App(runner.world, drill.scene, drill.values))
     print("loss:", sentence)
     assert runner.fill(attempt.lost) in sentence
     assert bool(sentence) == bool(attempt.lost)

@@ -24,8 +24,8 @@ pytestmark = [pytest.mark.namespaces, pytest.mark.id_range, pytest.mark.slow]
 def test_what_a_layer_has_is_lost_only_with_that_layer(kind, damage, practice, tmp_path):  # noqa: F811
     drill = Drill(7, (kind,))
     with closing(Runner(drill, tmp_path)) as runner:
-        app = App(runner.world, drill.scenario, drill.values)
+        app = App(runner.world, drill.scene, drill.values)
         runner.build()
-        assert drill.scenario.loss(app) == ""
+        assert drill.scene.loss(app) == ""
         runner.run(damage)
-        assert "any more" in drill.scenario.loss(app)
+        assert "any more" in drill.scene.loss(app)

@@ -28,8 +28,7 @@ from labkit.practice.drills import variants
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import debrief, drill_of, evidence_of, hint_texts
-from labkit.practice.drills.model import Goal
-from labkit.practice.drills.scene import Scene
+from labkit.practice.drills.model import Goal, Scene
 from labkit.records.course.course_directory import builtin_course
 from labkit.records.course.incident_question import ANSWER_ID, incident_cells
 from labkit.records.course.judged_by import JudgedBy

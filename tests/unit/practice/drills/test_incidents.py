@@ -57,7 +57,7 @@ def test_only_the_lab_shows_the_evidence(name):
         text = "\n".join(texts)
         assert not re.search(rf"(?<!\w){re.escape(evidence.answer)}(?!\w)", text), drill.names
         assert not re.findall(r"<(?!node>)[a-z_]+>", f"{text} {evidence.answer}"), drill.names
-        assert drill.scenario.first_hint
+        assert drill.scene.first_hint
         assert fault.shows
 
 
@@ -66,7 +66,7 @@ def test_no_variant_gives_the_student_a_generated_script(name):
     """It names this computer's Python and lab, so the grader could not run the handed-in copy."""
     for drill in (drill_of(name, seed) for seed in SEEDS[:20]):
         scripts = [file for file in drill.given_files(broken=True) if file.endswith(".sh")]
-        assert not (scripts and drill.scenario.redeploy), drill.names
+        assert not (scripts and drill.scene.redeploy), drill.names
 
 
 @pytest.mark.parametrize(

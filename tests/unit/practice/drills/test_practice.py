@@ -21,13 +21,13 @@ from labkit.lessons.progress.review import DAY_S, ReviewCard, cards, due_cards, 
 from labkit.lessons.progress.store import TOPICS
 from labkit.lessons.progress.upgrade import _current_key
 from labkit.lessons.tutor.questions import read_question
-from labkit.practice.drills.catalog import FAULTS, SCENARIOS
+from labkit.practice.drills.catalog import FAULTS, SHOPS
 from labkit.practice.drills.catalog.exam_tasks import EXAM_TASKS
 from labkit.practice.drills.catalog.shop import PAGE
 from labkit.practice.drills.catalog.starters import STARTERS
 from labkit.practice.drills.choice import suitable_drill
 from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
-from labkit.practice.drills.model import Fault, Scenario
+from labkit.practice.drills.model import Scene
 from labkit.practice.drills.scripts import command_lines
 from labkit.practice.exam.cli import DOMAINS, choose_tasks, score
 from labkit.practice.exam.task_points import earned_share
@@ -49,22 +49,20 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_the_catalog_has_sixty_faults_with_unique_names() -> None:
-    assert len(FAULTS) == sum(
-        len(scenario.faults) for scenario in (*SCENARIOS, *EXAM_TASKS, *STARTERS)
-    )
-    names = [name for name, (_, fault) in FAULTS.items() if isinstance(fault, Fault)]
+    assert len(FAULTS) == sum(len(scene.variants) for scene in (*SHOPS, *EXAM_TASKS, *STARTERS))
+    names = [name for name, (_, fault) in FAULTS.items() if not fault.is_task]
     assert len(names) >= 60
     assert {topic_of_fault(name) for name in names} == set(TOPICS)
 
 
 def test_every_declaration_is_complete() -> None:
-    for name, (scenario, fault) in FAULTS.items():
+    for name, (scene, fault) in FAULTS.items():
         drill = Drill(1, (name,))
         broken, healthy = drill.files(broken=True), drill.files(broken=False)
         assert broken != healthy or fault.repair, name
-        assert fault.repair or scenario.redeploy, name
+        assert fault.repair or scene.redeploy, name
         scripts, texts = fault.repair, [fault.hint, fault.breaks.symptom, *broken.values()]
-        if isinstance(fault, Fault):
+        if not fault.is_task:
             assert fault.diagnose, name
             assert fault.shows, name
             scripts = f"{fault.diagnose}\n{fault.after}\n{fault.repair}"
@@ -88,9 +86,9 @@ def test_every_kind_has_a_plausible_wrong_repair() -> None:
             assert all(Drill(1, (name,)).fill(old) in texts for old in repair[::2]), name
 
 
-@pytest.mark.parametrize("scenario", SCENARIOS[:2], ids=lambda scenario: scenario.name)
-def test_half_of_the_faults_are_in_no_file(scenario: Scenario) -> None:
-    faults = [fault for fault in scenario.faults if isinstance(fault, Fault)]
+@pytest.mark.parametrize("scene", SHOPS[:2], ids=lambda scene: scene.name)
+def test_half_of_the_faults_are_in_no_file(scene: Scene) -> None:
+    faults = [fault for fault in scene.variants if not fault.is_task]
     hidden = [Drill(1, (fault.name,)) for fault in faults if fault.in_state]
     assert 2 * len(hidden) >= len(faults)
     for drill in hidden:
@@ -105,8 +103,8 @@ def test_an_assigned_drill_keeps_its_files() -> None:
 
 
 def test_every_outage_has_a_report_of_its_own() -> None:
-    for scenario in SCENARIOS:
-        reports = [fault.report for fault in scenario.faults if fault.breaks is PAGE]
+    for scene in SHOPS:
+        reports = [fault.report for fault in scene.variants if fault.breaks is PAGE]
         assert all(reports)
         assert len(set(reports)) == len(reports)
 
@@ -129,7 +127,7 @@ def test_drills_grow_with_what_the_learner_has_finished_and_solved() -> None:
         second = suitable_drill(seed, "", possible, {"00"}, set(first.names))
         assert second.faults[0].chapter == "00"
         assert second.names != first.names
-        assert suitable_drill(seed, "volumes", possible, short_route, set()).scenario in STARTERS
+        assert suitable_drill(seed, "volumes", possible, short_route, set()).scene in STARTERS
         later = suitable_drill(seed, "containers", possible, short_route, {"first-stopped"})
         assert later == choose_drill(later.seed, "containers")
         [fault] = later.faults
@@ -152,7 +150,7 @@ def test_every_topic_has_drills_with_three_faults(topic: str) -> None:
     for seed in range(20):
         drill = choose_drill(seed, topic, 3)
         assert len(drill.names) == 3
-        assert all(FAULTS[name][0] is drill.scenario for name in drill.names)
+        assert all(FAULTS[name][0] is drill.scene for name in drill.names)
 
 
 def test_an_exam_is_weighted_by_domain() -> None:
@@ -293,7 +291,7 @@ def test_the_curriculum_map_names_only_existing_drills() -> None:
     names = {name for row in rows for name in re.findall(r"`([\w-]+)`", row)} - set(TOPICS)
     assert names
     assert not {f"kube-{name}" for name in names} - set(FAULTS)
-    in_exam_form = {scenario.faults[0].name.removeprefix("kube-") for scenario in EXAM_TASKS}
+    in_exam_form = {scene.variants[0].name.removeprefix("kube-") for scene in EXAM_TASKS}
     subjects = [row for row in rows if ".ipynb" in row]
     lacking = [row for row in subjects if not in_exam_form & set(re.findall(r"`([\w-]+)`", row))]
     assert subjects
@@ -303,7 +301,6 @@ def test_the_curriculum_map_names_only_existing_drills() -> None:
 def test_a_build_names_every_container_so_that_a_killed_one_can_be_removed() -> None:
     for name, (_, fault) in FAULTS.items():
         drill = Drill(7, (name,))
-        after = fault.after if isinstance(fault, Fault) else ""
-        for line, _ in command_lines(drill.fill(f"{drill.prepare}\n{after}")):
+        for line, _ in command_lines(drill.fill(f"{drill.prepare}\n{fault.after}")):
             if line.startswith(("docker run", "docker create")):
                 assert f"--name {drill.values['app']}" in line, name

@@ -58,10 +58,10 @@ def test_each_declaration_has_valid_scripts_and_states_their_needs():
     signs = {"gateway": "gateway.networking", "nodes": "labkit nodes add", "freezer": "unpause"}
     for name in (*FAULTS, *INCIDENT_OF):
         drill = Drill(1, (name,))
-        [fault], scenario = drill.faults, drill.scenario
-        scripts = [drill.prepare, scenario.deploy, scenario.history, fault.repair]
+        [fault], scene = drill.faults, drill.scene
+        scripts = [drill.prepare, scene.deploy, scene.history, fault.repair]
         scripts += [drill.files(broken=True).get(DEPLOY_SCRIPT, "")]
-        scripts += [text for each in drill.injected for text in (each.after, each.diagnose)]
+        scripts += [text for each in drill.faults for text in (each.after, each.diagnose)]
         for script in scripts:
             command_lines(drill.fill(script))
         text = "\n".join([*scripts, fault.extra])

@@ -20,7 +20,7 @@ from __future__ import annotations
 import pkgutil
 from importlib import import_module
 
-from labkit.practice.drills.scene import Incident
+from labkit.practice.drills.model import Incident
 
 INCIDENTS: dict[str, Incident] = {
     incident.name: incident

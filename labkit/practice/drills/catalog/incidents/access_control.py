@@ -23,8 +23,7 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
 )
 from labkit.practice.drills.catalog.incidents.small_apps import pod_spec_of
 from labkit.practice.drills.catalog.shop import READ_ONLY
-from labkit.practice.drills.model import App, Goal, fill
-from labkit.practice.drills.scene import Evidence, Incident
+from labkit.practice.drills.model import App, Evidence, Goal, Incident, fill
 
 _ENFORCE = "pod-security.kubernetes.io/enforce"
 _ACCOUNT = """---

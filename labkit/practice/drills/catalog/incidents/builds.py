@@ -15,8 +15,7 @@ from labkit.practice.drills.catalog.incidents.one_host import (
     draw_numbers,
     expect_own_program,
 )
-from labkit.practice.drills.model import App, Goal
-from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
+from labkit.practice.drills.model import App, Evidence, Goal, Incident, Scene, Variant
 
 _DOCKERFILE = """\
 FROM <app>-tools:1 AS build

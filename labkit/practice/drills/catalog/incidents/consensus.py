@@ -8,8 +8,7 @@ from random import Random
 
 from labkit.cluster.raft_simulation.lost_write import play_lost_write
 from labkit.lessons.checks.checks import Verdict, expect
-from labkit.practice.drills.model import App, Goal
-from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
+from labkit.practice.drills.model import App, Evidence, Goal, Incident, Scene, Variant
 
 _ITEMS = (
     *("apples", "beans", "bread", "butter", "cheese", "cocoa", "coffee", "eggs"),

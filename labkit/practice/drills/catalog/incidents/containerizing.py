@@ -13,8 +13,7 @@ from labkit.practice.drills.catalog.incidents.small_apps import (
     expect_printed,
     service_container,
 )
-from labkit.practice.drills.model import App, Goal
-from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
+from labkit.practice.drills.model import App, Evidence, Goal, Incident, Scene, Variant
 
 _README = """\
 # Bookings

@@ -20,8 +20,7 @@ from labkit.practice.drills.catalog.incidents.kube_damage import (
     has_object,
     restore_cluster,
 )
-from labkit.practice.drills.model import App, Goal
-from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
+from labkit.practice.drills.model import App, Evidence, Goal, Incident, Scene, Variant
 
 _COMPONENTS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _WORKLOAD = """\

@@ -26,8 +26,7 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     with_catalog,
     wrong_value,
 )
-from labkit.practice.drills.model import App, Goal
-from labkit.practice.drills.scene import Evidence, Incident
+from labkit.practice.drills.model import App, Evidence, Goal, Incident
 
 _HISTORY = f"{KUBECTL} rollout history deployment/<web>"
 _SET = f"{KUBECTL} set env deployment/<web>"

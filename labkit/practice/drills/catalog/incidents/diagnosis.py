@@ -38,8 +38,7 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
 from labkit.practice.drills.catalog.incidents.kube_damage import Loss, is_value_gone
 from labkit.practice.drills.catalog.incidents.small_apps import pod_spec_of
 from labkit.practice.drills.catalog.shop import expect_none
-from labkit.practice.drills.model import App, Goal
-from labkit.practice.drills.scene import Evidence, Incident
+from labkit.practice.drills.model import App, Evidence, Goal, Incident
 
 _PODS = f"{KUBECTL} get pods"
 _WARNINGS = f"{_PODS}\n{KUBECTL} events --types Warning"

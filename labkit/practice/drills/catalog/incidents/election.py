@@ -23,8 +23,16 @@ from labkit.practice.drills.catalog.incidents.kube_damage import (
 )
 from labkit.practice.drills.catalog.incidents.small_apps import pod_spec_of
 from labkit.practice.drills.catalog.shop import RECOVERY_S, expect_none
-from labkit.practice.drills.model import App, Disturbance, Goal, fill
-from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
+from labkit.practice.drills.model import (
+    App,
+    Disturbance,
+    Evidence,
+    Goal,
+    Incident,
+    Scene,
+    Variant,
+    fill,
+)
 
 _TEST_VOTES = 20
 """If half of all votes are lost, this many all arrive once in a million times."""

@@ -22,8 +22,7 @@ from labkit.practice.drills.catalog.incidents.small_apps import (
     expect_original,
     expect_printed,
 )
-from labkit.practice.drills.model import App, Goal
-from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
+from labkit.practice.drills.model import App, Evidence, Goal, Incident, Scene, Variant
 
 _MAX_INTERVAL_NS = 5 * 10**9
 _MAX_DELAY_NS = 60 * 10**9

@@ -10,8 +10,7 @@ from labkit.lessons.checks.checks import Verdict, expect
 from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.one_host import expect_own_program
 from labkit.practice.drills.catalog.incidents.probes import succeeds
-from labkit.practice.drills.model import App, Goal
-from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
+from labkit.practice.drills.model import App, Evidence, Goal, Incident, Scene, Variant
 
 _DOCKERFILE = """\
 FROM busybox

@@ -35,8 +35,16 @@ from labkit.practice.drills.catalog.incidents.kube_damage import (
 )
 from labkit.practice.drills.catalog.shop import SERVER_PIDS, expect_none
 from labkit.practice.drills.instances import Shell
-from labkit.practice.drills.model import App, Disturbance, Draw, Goal, fill
-from labkit.practice.drills.scene import Evidence, Scene, Variant
+from labkit.practice.drills.model import (
+    App,
+    Disturbance,
+    Draw,
+    Evidence,
+    Goal,
+    Scene,
+    Variant,
+    fill,
+)
 
 Edit = tuple[str, ...]
 
@@ -247,7 +255,7 @@ def patch_server(fields: str, name: str = "<web>") -> str:
 def seen_from(app: App, role: str) -> App:
     """Return the application with the namespace of a role as its `<app>`."""
     namespace = app["api_namespace"] if role == "api" else app["app"]
-    return App(app.world, app.scenario, {**app.values, "app": namespace})
+    return App(app.world, app.scene, {**app.values, "app": namespace})
 
 
 def _shells(app: App, role: str) -> list[Shell]:

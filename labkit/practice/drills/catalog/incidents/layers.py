@@ -10,8 +10,7 @@ from labkit.lessons.checks.checks import Verdict, expect
 from labkit.lessons.checks.state.commands import recording
 from labkit.practice.drills.catalog.incidents.losses import loss_of
 from labkit.practice.drills.catalog.incidents.one_host import draw_numbers
-from labkit.practice.drills.model import App, Goal
-from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
+from labkit.practice.drills.model import App, Evidence, Goal, Incident, Scene, Variant
 
 _PAGES = ("start", "lost", *(f"page_{letter}" for letter in "abcdefghij"))
 _SLACK_BYTES = 1_000_000

@@ -13,8 +13,7 @@ from labkit.practice.drills.catalog.incidents.one_host import (
     expect_status,
 )
 from labkit.practice.drills.catalog.incidents.probes import expect_unchanged, succeeds
-from labkit.practice.drills.model import App, Goal
-from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
+from labkit.practice.drills.model import App, Evidence, Goal, Incident, Scene, Variant
 
 _DOCKERFILE = """\
 FROM busybox

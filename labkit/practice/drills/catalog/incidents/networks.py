@@ -19,8 +19,7 @@ from labkit.practice.drills.catalog.incidents.small_apps import (
     expect_printed,
 )
 from labkit.practice.drills.catalog.shop import restart_of
-from labkit.practice.drills.model import App, Goal, Relapse
-from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
+from labkit.practice.drills.model import App, Evidence, Goal, Incident, Relapse, Scene, Variant
 
 _SERVER = """\
 trap exit TERM

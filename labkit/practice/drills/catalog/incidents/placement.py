@@ -17,8 +17,7 @@ from labkit.practice.drills.catalog.incidents.swarm_services import (
     running_tasks,
     task_container,
 )
-from labkit.practice.drills.model import App, Goal
-from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
+from labkit.practice.drills.model import App, Evidence, Goal, Incident, Scene, Variant
 
 _PROGRAM = """\
 trap exit TERM

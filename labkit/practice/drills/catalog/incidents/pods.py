@@ -19,8 +19,7 @@ from labkit.practice.drills.catalog.incidents.kube_probes import (
     expect_fallible,
     expect_readiness_page,
 )
-from labkit.practice.drills.model import App, Goal, fill
-from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
+from labkit.practice.drills.model import App, Evidence, Goal, Incident, Scene, Variant, fill
 
 _PROGRAM = """\
 #!/bin/sh

@@ -21,8 +21,7 @@ from labkit.practice.drills.catalog.incidents.swarm_services import (
     task_container,
 )
 from labkit.practice.drills.catalog.shop import expect_none, notices_outage
-from labkit.practice.drills.model import App, Goal, fill
-from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
+from labkit.practice.drills.model import App, Evidence, Goal, Incident, Scene, Variant, fill
 
 # Each version's needs are in its image. The provider's answer is imitated by comparing serials.
 _PROGRAM = """\

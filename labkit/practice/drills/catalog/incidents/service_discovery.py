@@ -12,8 +12,7 @@ from labkit.lessons.checks.expectations import dig, expect_output
 from labkit.lessons.checks.state.commands import recording
 from labkit.practice.drills.catalog.incidents.swarm_services import UPDATE, manager
 from labkit.practice.drills.catalog.shop import CATALOG, GENUINE, SERVER
-from labkit.practice.drills.model import App, Goal
-from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
+from labkit.practice.drills.model import App, Evidence, Goal, Incident, Scene, Variant
 
 _DOCKERFILE = """\
 FROM busybox

@@ -16,7 +16,7 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     variant,
     wrong_value,
 )
-from labkit.practice.drills.scene import Incident
+from labkit.practice.drills.model import Incident
 
 _POLICY = """---
 apiVersion: networking.k8s.io/v1

@@ -25,8 +25,7 @@ from labkit.practice.drills.catalog.incidents.small_apps import (
     expect_rolled_out,
     pod_spec_of,
 )
-from labkit.practice.drills.model import App, Goal
-from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
+from labkit.practice.drills.model import App, Evidence, Goal, Incident, Scene, Variant
 
 _K = "kubectl -n <app>"
 _SERVER = """\

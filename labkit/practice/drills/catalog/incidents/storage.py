@@ -38,8 +38,7 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     wrong_value,
 )
 from labkit.practice.drills.catalog.incidents.kube_damage import are_records_gone, restore_cluster
-from labkit.practice.drills.model import App
-from labkit.practice.drills.scene import Evidence, Incident
+from labkit.practice.drills.model import App, Evidence, Incident
 
 _CLAIM = """---
 apiVersion: v1

@@ -10,8 +10,7 @@ from typing import Any
 from labkit.lessons.checks.checks import Verdict, expect
 from labkit.lessons.checks.state.commands import recording
 from labkit.practice.drills.instances import Shell
-from labkit.practice.drills.model import App, Goal, Relapse
-from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
+from labkit.practice.drills.model import App, Evidence, Goal, Incident, Relapse, Scene, Variant
 
 _NODES = {"client": "left", "web": "right"}
 _DEFAULT_ENTRY = "bridge fdb append 00:00:00:00:00:00 dev tunnel0 dst"

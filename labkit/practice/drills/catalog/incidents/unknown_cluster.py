@@ -41,8 +41,7 @@ from labkit.practice.drills.catalog.incidents.kube_app import (
     wrong_value,
 )
 from labkit.practice.drills.catalog.shop import expect_none
-from labkit.practice.drills.model import App, Goal
-from labkit.practice.drills.scene import Evidence, Incident, Scene
+from labkit.practice.drills.model import App, Evidence, Goal, Incident, Scene
 
 _THEIRS = "kubectl -n <api_namespace>"
 _READY = f"{WEB_READY}\n{API_READY}"

@@ -14,8 +14,7 @@ from labkit.practice.drills.catalog.incidents.one_host import (
 )
 from labkit.practice.drills.catalog.incidents.probes import succeeds
 from labkit.practice.drills.catalog.shop import KEEPS_ORDERS
-from labkit.practice.drills.model import App, Goal
-from labkit.practice.drills.scene import Evidence, Incident, Scene, Variant
+from labkit.practice.drills.model import App, Evidence, Goal, Incident, Scene, Variant
 
 _DOCKERFILE = """\
 FROM busybox
