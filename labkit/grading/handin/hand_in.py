@@ -7,7 +7,7 @@ import os
 import sys
 import time
 import zipfile
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import asdict, replace
 from pathlib import Path
@@ -41,11 +41,7 @@ from labkit.lessons.progress.store import record_mark
 from labkit.lessons.recording.exercise_history import ExerciseHistory
 from labkit.records.course.editions import edition_folder
 from labkit.records.course.judged_by import recorded_edition, with_record
-from labkit.records.course.notebook_file import (
-    Attachment,
-    parse_notebook,
-    read_notebook,
-)
+from labkit.records.course.notebook_file import Attachment, Notebook, parse_notebook, read_notebook
 from labkit.records.grader_mode import is_grading
 
 TABLE = Command(
@@ -112,12 +108,6 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
 
     The file is written twice: before the replay, and afterwards with the score in its receipt.
     """
-    if path.parent == exercise.folder:
-        # The archive would become one of the exercise's files, and be released with the answers.
-        raise InvalidParameter(
-            f"cannot hand in {path.name}: this is the author's directory, with solution.ipynb",
-            hint="work in a release or a copy of the course; authors use labkit exercise validate",
-        )
     work = _collect(path, exercise)
     exercise = exercise.for_notebook(parse_notebook(work.notebook))
     if not recorded_edition(parse_notebook(work.notebook)):
@@ -130,22 +120,7 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
     redacted = RedactedWork(work, supplied_text(exercise, path.parent), history.typed_commands())
     work = redacted.keeping()
     target = path.with_name(f"{exercise.name}.zip")
-    outcome = HandIn(
-        exercise=exercise.name,
-        archive=str(target),
-        saved_at=time.strftime("%Y-%m-%d %H:%M", time.localtime(path.stat().st_mtime)),
-        packed=[path.name, *(file.path for file in work.files)],
-        left_out=work.left_out,
-        max=sum(check.points for check in exercise.checks if not check.hidden),
-        hidden_points=hidden_points(exercise.folder),
-        written_points=sum(question.points for question in written_questions(exercise.notebook)),
-    )
-    for answer in written_answers(exercise, parse_notebook(saved), work.files):
-        if not (answer.text or answer.pictures):
-            outcome.warnings.append(
-                f"A written answer is empty, and is worth {answer.points:g}. Double-click its "
-                "cell, write your answer, and hand in again."
-            )
+    outcome = _describe_packing(path, target, exercise, work, parse_notebook(saved))
     if labels := redacted.labels(redacted.found_values()):
         outcome.notes.append(f"the file has dummies for your secrets: {', '.join(labels)}")
     records = []
@@ -153,15 +128,9 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
         data, outcome.progress = progress
         outcome.packed.append(PROGRESS_FILE)
         records.append(Attachment(PROGRESS_FILE, data))
-    # Written before the replay, so that an interrupt at the deadline leaves a file to upload.
-    name = exercise.name
-    hints = hint_counts(name, path.parent)
-    checked = last_check(name, exercise.judged_by)
-    receipt = Receipt(
-        None, outcome.max, last_check=checked, hints=hints, judged_by=exercise.judged_by
-    )
-    receipt = with_variants(receipt, path)
+    receipt = _unscored_receipt(path, exercise, outcome.max)
     outcome.has_hints = bool(receipt.hints)
+    # Written before the replay, so that an interrupt at the deadline leaves a file to upload.
     archive = _write(target, work, records, receipt)
     record_mark(path.parent, exercise.name, "handin", None, outcome.max)
     report_progress("preparing a new lab and its images")
@@ -185,18 +154,7 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
                 f"The file holds {label} after all, because a dummy lowers your mark. If it is a "
                 "real secret, use a made-up one, and hand in again before you upload."
             )
-    sources = sources_by_id(work.notebook)
-    added = [cell_id for cell_id in history.added_cells() if cell_id in sources]
-    if added and visible_score(result) is not None:
-
-        def grade_notebook(notebook: bytes) -> Result:
-            return grade(replace(work, notebook=notebook))
-
-        whole = GradedNotebook(work.notebook, result)
-        best = without_harmful_cells(whole, added, target_score, grade_notebook)
-        work.notebook, result = best.notebook, best.result
-        outcome.dropped_cells = [sources[cell_id] for cell_id in added if cell_id in best.dropped]
-        outcome.added_cells = [sources[cell_id] for cell_id in added if cell_id not in best.dropped]
+    result = _drop_harmful_cells(work, history.added_cells(), result, target_score, grade, outcome)
     outcome.score = visible_score(result)
     outcome.status, outcome.reason = result.status, result.reason
     outcome.checks = result.visible_checks
@@ -207,7 +165,73 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
     return outcome
 
 
+def _describe_packing(
+    path: Path, target: Path, exercise: Exercise, work: Work, saved: Notebook
+) -> HandIn:
+    """Return the part of the summary that is known before the replay."""
+    outcome = HandIn(
+        exercise=exercise.name,
+        archive=str(target),
+        saved_at=time.strftime("%Y-%m-%d %H:%M", time.localtime(path.stat().st_mtime)),
+        packed=[path.name, *(file.path for file in work.files)],
+        left_out=work.left_out,
+        max=sum(check.points for check in exercise.checks if not check.hidden),
+        hidden_points=hidden_points(exercise.folder),
+        written_points=sum(question.points for question in written_questions(exercise.notebook)),
+    )
+    for answer in written_answers(exercise, saved, work.files):
+        if not (answer.text or answer.pictures):
+            outcome.warnings.append(
+                f"A written answer is empty, and is worth {answer.points:g}. Double-click its "
+                "cell, write your answer, and hand in again."
+            )
+    return outcome
+
+
+def _unscored_receipt(path: Path, exercise: Exercise, max_score: float) -> Receipt:
+    hints = hint_counts(exercise.name, path.parent)
+    checked = last_check(exercise.name, exercise.judged_by)
+    receipt = Receipt(
+        None, max_score, last_check=checked, hints=hints, judged_by=exercise.judged_by
+    )
+    return with_variants(receipt, path)
+
+
+def _drop_harmful_cells(
+    work: Work,
+    added_cells: Iterable[str],
+    result: Result,
+    target_score: float,
+    grade: Callable[[Work], Result],
+    outcome: HandIn,
+) -> Result:
+    """Take out of `work` the cells that Hand in has added and that lower its mark.
+
+    Returns the result without them, and lists the added and the dropped cells in `outcome`.
+    """
+    sources = sources_by_id(work.notebook)
+    added = [cell_id for cell_id in added_cells if cell_id in sources]
+    if not added or visible_score(result) is None:
+        return result
+
+    def grade_notebook(notebook: bytes) -> Result:
+        return grade(replace(work, notebook=notebook))
+
+    whole = GradedNotebook(work.notebook, result)
+    best = without_harmful_cells(whole, added, target_score, grade_notebook)
+    work.notebook = best.notebook
+    outcome.dropped_cells = [sources[cell_id] for cell_id in added if cell_id in best.dropped]
+    outcome.added_cells = [sources[cell_id] for cell_id in added if cell_id not in best.dropped]
+    return best.result
+
+
 def _collect(path: Path, exercise: Exercise) -> Work:
+    if path.parent == exercise.folder:
+        # The archive would become one of the exercise's files, and be released with the answers.
+        raise InvalidParameter(
+            f"cannot hand in {path.name}: this is the author's directory, with solution.ipynb",
+            hint="work in a release or a copy of the course; authors use labkit exercise validate",
+        )
     try:
         if not path.is_file():
             raise InvalidParameter("there is no such file")

@@ -121,38 +121,20 @@ class TerminalWork:
         self._history, self._directory = history, directory
         self._unstamped = recorded.unstamped_files
         self._lasting = lasting_commands(history, saved, live)
-        self._cells: dict[str, str] = {}
-        self._writers: dict[str, str] = {}
-        """The ID of the last `%%writefile` cell of each file."""
-        for cell_id, source in current_cells(history, saved).items():
-            if is_work(source) and cell_id != PANEL_CELL:
-                self._cells[cell_id] = source
-                if (written := parse_writefile(source)) and not written.appends:
-                    self._writers[written.name] = cell_id
+        self._cells = _work_cells(history, saved)
         self._ids, self._sources = list(self._cells), list(self._cells.values())
-        self._runs: list[OwnershipEntry] = []
+        self._writers = _file_writers(self._cells)
+        self._runs = [entry for entry in history if _is_run_of_work(entry)]
         self._entries: dict[str, list[OwnershipEntry]] = defaultdict(list)
         for entry in history:
             self._entries[entry.step].append(entry)
-            if entry.kind == "run" and entry.id != PANEL_CELL and is_work(entry.detail["source"]):
-                self._runs.append(entry)
         commands = effective_commands(recorded)
-        voided = voided_commands(history, [c.id for c in commands if c.line.is_wait])
-        needless = {i for i in needless_commands(history, commands) if self._position(i) is None}
-        if not with_overwritten:
-            voided |= needless
-        commands = [c for c in commands if c.id not in voided or self._position(c.id) is not None]
+        needless = self._without_cell(needless_commands(history, commands))
+        commands = self._replayable(commands, left_out=set() if with_overwritten else needless)
         self._timeline = timeline(commands, [run.detail["at"] for run in self._runs])
         self._by_cells = self._versions_written_by(run.step for run in self._runs)
         self._outputs = self._edited_outputs(commands)
-        self._reproduced = self._versions_written_by(self._timeline)
-        """The name and the stamp of each file version that replayed code will write again."""
-        for run in filter(self._has, self._runs):
-            # A file that a cell does not name may have been saved by a person while the cell ran.
-            words = set(re.findall(r"[\w.-]+", run.detail["source"]))
-            for name, version in self._versions_written_by([run.step]):
-                if words.intersection(PurePath(name).parts) or " " in name:
-                    self._reproduced.add((name, version))
+        self._reproduced = self._reproduced_versions()
         self.edited_files = [] if only_restarts else self._offer_edited_files()
         self._missing = set() if only_restarts else self._missing_commands()
         self.overwritten = overwritten_code(history, saved, live) if with_overwritten else {}
@@ -163,6 +145,29 @@ class TerminalWork:
         self._restarts = last_restarts(history) if has_restarts else {}
         if self._ids:
             self._place()
+
+    def _without_cell(self, command_ids: Iterable[str]) -> set[str]:
+        """Return those of the commands for which no earlier Hand in has added a cell."""
+        return {command_id for command_id in command_ids if self._position(command_id) is None}
+
+    def _replayable(
+        self, commands: Sequence[TypedCommand], left_out: set[str]
+    ) -> list[TypedCommand]:
+        """Return the commands, except `left_out` and those that a restart has voided."""
+        waits = [command.id for command in commands if command.line.is_wait]
+        skipped = left_out | self._without_cell(voided_commands(self._history, waits))
+        return [command for command in commands if command.id not in skipped]
+
+    def _reproduced_versions(self) -> set[tuple[str, str]]:
+        """Return the name and the stamp of each file version that the replay will write again."""
+        versions = self._versions_written_by(self._timeline)
+        for run in filter(self._has, self._runs):
+            # A file that a cell does not name may have been saved by a person while the cell ran.
+            words = set(re.findall(r"[\w.-]+", run.detail["source"]))
+            for name, version in self._versions_written_by([run.step]):
+                if words.intersection(PurePath(name).parts) or " " in name:
+                    versions.add((name, version))
+        return versions
 
     def _has(self, run: OwnershipEntry) -> bool:
         """Return whether a cell of the notebook still has the source that this run had."""
@@ -454,6 +459,25 @@ class TerminalWork:
                     absent.add(path)
                     break
         return sorted(absent)
+
+
+def _work_cells(history: Sequence[OwnershipEntry], saved: SavedNotebook) -> dict[str, str]:
+    """Return the source of each cell that does work, by its ID."""
+    cells = current_cells(history, saved)
+    return {key: source for key, source in cells.items() if is_work(source) and key != PANEL_CELL}
+
+
+def _is_run_of_work(entry: OwnershipEntry) -> bool:
+    return entry.kind == "run" and entry.id != PANEL_CELL and is_work(entry.detail["source"])
+
+
+def _file_writers(cells: dict[str, str]) -> dict[str, str]:
+    """Return the ID of the last `%%writefile` cell of each file."""
+    writers = {}
+    for cell_id, source in cells.items():
+        if (written := parse_writefile(source)) and not written.appends:
+            writers[written.name] = cell_id
+    return writers
 
 
 def _is_small_text(data: bytes) -> bool:

@@ -20,7 +20,8 @@ from labkit.lessons.cells.execution import Recording, extension_of, record
 from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of, request_part
 from labkit.lessons.cells.rejection import CellRejectedError, NotRunError
 from labkit.lessons.checks.card import Card, Remark
-from labkit.lessons.outline.lesson import BLANK, Lesson, Step, Wait, without_task_label
+from labkit.lessons.outline.lesson import BLANK, Gap, Lesson, Step, Wait, without_task_label
+from labkit.lessons.tutor.attempt import Attempt
 from labkit.lessons.tutor.banner import notice, show
 from labkit.lessons.tutor.cell_identity import CellMatcher, ChapterCell
 from labkit.lessons.tutor.chapter_checks import load_lesson
@@ -249,26 +250,30 @@ class Guide(Stage):
         elif report := self.verdicts.judge_trial(step, run.source):
             run.instead = lambda: self.verdicts.accept_trial(step, run.source, report)
         elif not self._is_unfilled(step, run.source):
-            self.checker.accept_work_above(step)
-            if card := self._holding_card(run, step):
-                run.instead, run.is_held = lambda: show(card, {"labkit": {"held": True}}), True
-                return
-            for card in self.verdicts.detours.take_premise_errors(step):
-                show(card, {"labkit": {"premise_error": card.text}})  # for `course check --run`
-            run.is_repeat = step.id in self.state.journal.done
-            self.verdicts.detours.note_run(step)
-            self.verdicts.evidence.pop(step.id, None)
-            taken = self.view_steps.begin(step)
-            self.verdicts.begin_step(taken)
-            self.state.prepare_step(step)
-            self.docked_view.note_run(step)
-            run.exit_stack.enter_context(self.state.acting(step.id))
-            if not taken:  # the state that it waits for is the one before the action
-                self._run_waits(step, "before")
-            self.state.note_source(step, without_marks(run.source))
-            # Advice on a symptom would name the cause that the learner is about to guess.
-            advice = run.advice if step.is_diagnosis or (step.gap and self.tells) else None
-            run.recording = run.exit_stack.enter_context(record(self.shell, advice=advice))
+            self._start_step(run, step)
+
+    def _start_step(self, run: StepRun, step: Step) -> None:
+        """Begin to record a step's cell, or hold it back if the lab is not ready for it."""
+        self.checker.accept_work_above(step)
+        if card := self._holding_card(run, step):
+            run.instead, run.is_held = lambda: show(card, {"labkit": {"held": True}}), True
+            return
+        for card in self.verdicts.detours.take_premise_errors(step):
+            show(card, {"labkit": {"premise_error": card.text}})  # for `course check --run`
+        run.is_repeat = step.id in self.state.journal.done
+        self.verdicts.detours.note_run(step)
+        self.verdicts.evidence.pop(step.id, None)
+        taken = self.view_steps.begin(step)
+        self.verdicts.begin_step(taken)
+        self.state.prepare_step(step)
+        self.docked_view.note_run(step)
+        run.exit_stack.enter_context(self.state.acting(step.id))
+        if not taken:  # the state that it waits for is the one before the action
+            self._run_waits(step, "before")
+        self.state.note_source(step, without_marks(run.source))
+        # Advice on a symptom would name the cause that the learner is about to guess.
+        advice = run.advice if step.is_diagnosis or (step.gap and self.tells) else None
+        run.recording = run.exit_stack.enter_context(record(self.shell, advice=advice))
 
     def _holding_card(self, run: StepRun, step: Step) -> Card | None:
         """Return the card to show in place of a step that the lab is not ready for, or None.
@@ -385,33 +390,45 @@ class Guide(Stage):
         if error is not None:
             recording.add_text(f"{type(error).__name__}: {error}\n")
         world = self.verdicts.attempt(step, source, recording)
-        # An answer whose command should have failed is for the requirements to explain.
-        failed = [
-            entry for entry in step.unexpected(recording.statuses) if entry[1] or not step.gap
-        ]
-        is_allowed = step.may_fail and not isinstance(error, SyntaxError | WaitTimeoutError)
-        failure = describe_failure(failed[0] if failed else None if is_allowed else error)
-        timeout = ""
+        failure = _failure_of(step, recording, error)
+        if step.gap is None:
+            self._finish_given_step(step, world, failure)
+        else:
+            self._finish_gap(step, step.gap, source, world, failure)
+
+    def _finish_given_step(self, step: Step, world: Attempt, failure: str) -> None:
         with self.state.acting(f"{step.id}/check"):
-            try:
-                if not failure:
-                    self._run_waits(step, "after")
-            except WaitTimeoutError as late:
-                timeout = str(late)
-            if step.gap is not None and self.tells:
-                if not self.verdicts.check_gap(step, step.gap, world, failure):
+            problem = failure or self._wait_after(step)
+        run = self.verdicts.run
+        self._conclude(step, world, problem or (run.timeout if run else ""))
+
+    def _finish_gap(self, step: Step, gap: Gap, source: str, world: Attempt, failure: str) -> None:
+        with self.state.acting(f"{step.id}/check"):
+            problem = failure or self._wait_after(step)
+            if self.tells:
+                if not self.verdicts.check_gap(step, gap, world, failure):
                     return
                 self.state.journal.answers[step.id] = step.source if BLANK in source else source
                 if failure:  # it was solved elsewhere, so the output is no evidence
                     self.verdicts.complete(step)
                     self.verdicts.show_explanation(step)
                     return
-            elif step.gap is not None and step.gap.takes_time and not failure:
-                judge_gap(step.gap, world)
-        if step.gap is None and self.verdicts.run is not None:
-            timeout = timeout or self.verdicts.run.timeout
-        if failure or timeout:
-            self.verdicts.report_broken(step, failure or timeout)
+            elif gap.takes_time and not failure:
+                judge_gap(gap, world)
+        self._conclude(step, world, problem)
+
+    def _wait_after(self, step: Step) -> str:
+        """Run the waits that follow a step, and return the message of one that ran out."""
+        try:
+            self._run_waits(step, "after")
+        except WaitTimeoutError as error:
+            return str(error)
+        return ""
+
+    def _conclude(self, step: Step, world: Attempt, problem: str) -> None:
+        """Report the problem, or else complete the step and explain it."""
+        if problem:
+            self.verdicts.report_broken(step, problem)
             return
         self.verdicts.evidence[step.id] = world
         self.verdicts.complete(step)
@@ -420,6 +437,16 @@ class Guide(Stage):
             self.verdicts.show_explanation(step)
         elif step.read_outcome is not None:
             self.verdicts.show_outcome(step, "")
+
+
+def _failure_of(step: Step, recording: Recording, error: BaseException | None) -> str:
+    """Describe the command or the exception with which a step failed; "" if it did not."""
+    for command, status in step.unexpected(recording.statuses):
+        # An answer whose command should have failed is for the requirements to explain.
+        if status or not step.gap:
+            return describe_failure((command, status))
+    is_allowed = step.may_fail and not isinstance(error, SyntaxError | WaitTimeoutError)
+    return describe_failure(None if is_allowed else error)
 
 
 def load_guide(shell: InteractiveShell, lesson: Lesson, *, tells: bool) -> Guide:

@@ -1,4 +1,9 @@
-"""The verdict on a step whose cell has run, and what follows it: outcome and explanation."""
+"""The verdict on a step whose cell has run, and what follows it: outcome and explanation.
+
+A learner's answer goes through `check_gap`, and any other step that fails to `report_broken`. Both
+first look for an *obstacle*: a cause in the lab or the machine. `complete` stores a step that has
+succeeded, and `show_explanation` then settles its prediction and explains it.
+"""
 
 from __future__ import annotations
 
@@ -258,26 +263,28 @@ class Verdicts:
         """
         self.state.journal.wrong.discard(step.id)
         self.state.journal.done.discard(step.id)
-        report = None if failure else judge_gap(gap, world)
-        is_taken = bool(failure and _CONFLICT.search(world.output))
-        if is_taken or (failure and step.task):
-            # A right command fails if its work is already done. A typo is not worth a wait.
-            by_state = judge_gap(gap, world, wait=is_taken)
-            report = by_state if by_state.outcome == "met" else None
-        is_met = report is not None and report.outcome == "met"
+        report = _judge_failed(step, gap, world) if failure else judge_gap(gap, world)
+        if report is None or report.outcome != "met":
+            self._refuse_answer(step, gap, world, failure, report)
+            return False
         # The cell may have reached the goal in another way than with an earlier attempt's file.
-        since_s = self.run.started_s if self.run and (is_met or not edits_file(step)) else 0
-        unapplied = unapplied_files(step, since_s=since_s) if report else []
-        if is_met and unapplied:
+        if unapplied := unapplied_files(step, since_s=self.run.started_s if self.run else 0):
             self.state.mark_disturbed()
             self.state.journal.wrong.add(step.id)
             self.show_card(unapplied_card(unapplied))
             return False
-        if report is not None and is_met:
-            record_attempt(self.lesson.number, step.id, report)
-            remark = " The cell failed, but the lab is already as required." if failure else ""
-            self.show_card(report.card(f"Correct.{remark}"))
-            return True
+        record_attempt(self.lesson.number, step.id, report)
+        remark = " The cell failed, but the lab is already as required." if failure else ""
+        self.show_card(report.card(f"Correct.{remark}"))
+        return True
+
+    def _refuse_answer(
+        self, step: Step, gap: Gap, world: Attempt, failure: str, report: Checklist | None
+    ) -> None:
+        """Say why a gap is not solved. There is no `report` if its cell has failed."""
+        is_name_taken = bool(failure and _CONFLICT.search(world.output))
+        since_s = self.run.started_s if self.run and not edits_file(step) else 0
+        unapplied = unapplied_files(step, since_s=since_s) if report else []
         self.state.mark_disturbed()
         evidence = evidence_of(report, world) if report else world.output
         way_back = self.detours.button(step)
@@ -285,19 +292,18 @@ class Verdicts:
             self.show_card(obstacle_card(obstacle, report, way_back, gap.explain(world.typed)))
         elif report is not None and report.outcome != "unmet":
             self.show_card(not_judged_card(report, way_back))
-        elif world.typed.strip() == gap.text.strip() and not is_taken:
+        elif world.typed.strip() == gap.text.strip() and not is_name_taken:
             # The chapter's own answer fails, so the fault is in the lab.
             reason = failure or "your answer is right, but the lab is not as the cell assumes"
             self.report_broken(step, reason, report)
         else:
             world.require_engine()
-            mistake = gap.explain(world.typed) or (_TAKEN if is_taken else "")
+            mistake = gap.explain(world.typed) or (_TAKEN if is_name_taken else "")
             if self._is_repaired(step):
                 mistake = _REPAIRED
             if unapplied and not mistake:
                 mistake = f"{unapplied[0].text}. Run `{unapplied[0].command}`."
             self._report_wrong(step, mistake, failure, report)
-        return False
 
     def _is_repaired(self, step: Step) -> bool:
         """Return whether `step` asks for a fault's cause, although its repair may have run."""
@@ -369,6 +375,18 @@ class Verdicts:
             show(Markdown(f"<details>{summary}\n\n{step.explanation}\n\n</details>"))
         elif step.explanation:
             show(Markdown(step.explanation))
+
+
+def _judge_failed(step: Step, gap: Gap, world: Attempt) -> Checklist | None:
+    """Return the results of a failed cell, but only if the lab meets the gap's requirements.
+
+    A right command fails if its work is already done. A typo is not worth a wait.
+    """
+    is_name_taken = bool(_CONFLICT.search(world.output))
+    if not (is_name_taken or step.task):
+        return None
+    report = judge_gap(gap, world, wait=is_name_taken)
+    return report if report.outcome == "met" else None
 
 
 def evidence_of(report: Checklist, world: Attempt) -> str:

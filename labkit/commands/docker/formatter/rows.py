@@ -186,35 +186,44 @@ def _display_image(row: Mapping[str, Any], truncate: bool) -> str:
     return str(image)
 
 
-def container_row(row: Mapping[str, Any], *, truncate: bool = True) -> dict[str, Any]:
-    """Return the template fields of one entry of /containers/json."""
+def _container_names(row: Mapping[str, Any], truncate: bool) -> str:
     names = [name.removeprefix("/") for name in row.get("Names") or ()]
-    if truncate:
-        names = [name for name in names if "/" not in name]
-    mounts = [mount.get("Name") or mount.get("Source", "") for mount in row.get("Mounts") or ()]
+    return ",".join(name for name in names if not truncate or "/" not in name)
+
+
+def _container_size(row: Mapping[str, Any]) -> str:
     size = format_size(row.get("SizeRw") or 0, digits=3)
     if row.get("SizeRootFs"):
         size += f" (virtual {format_size(row['SizeRootFs'], digits=3)})"
+    return size
+
+
+def _mount_name(mount: Mapping[str, Any], truncate: bool) -> str:
+    name: str = mount.get("Name") or mount.get("Source", "")
+    return ellipsis(name, 15) if truncate else name
+
+
+def container_row(row: Mapping[str, Any], *, truncate: bool = True) -> dict[str, Any]:
+    """Return the template fields of one entry of /containers/json."""
+    mounts, created = row.get("Mounts") or (), row.get("Created") or 0
     labels: Mapping[str, str] = row.get("Labels") or {}
     command = row.get("Command") or ""
     networks = (row.get("NetworkSettings") or {}).get("Networks") or {}
     return {
         "ID": short_id(row["Id"]) if truncate else row["Id"],
-        "Names": ",".join(names),
+        "Names": _container_names(row, truncate),
         "Image": _display_image(row, truncate),
         "Command": go_quote(ellipsis(command, 20) if truncate else command),
-        "CreatedAt": go_time(row.get("Created") or 0),
-        "RunningFor": ago(row.get("Created") or 0),
+        "CreatedAt": go_time(created),
+        "RunningFor": ago(created),
         "Ports": ports_text(row.get("Ports") or ()),
         "State": row.get("State") or "",
         "Status": row.get("Status") or "",
-        "Size": size,
+        "Size": _container_size(row),
         "Labels": join_labels(labels),
         "Label": lambda name: labels.get(name, ""),
-        "Mounts": ",".join(ellipsis(name, 15) if truncate else name for name in mounts),
-        "LocalVolumes": str(
-            sum(1 for mount in row.get("Mounts") or () if mount.get("Driver") == "local")
-        ),
+        "Mounts": ",".join(_mount_name(mount, truncate) for mount in mounts),
+        "LocalVolumes": str(sum(mount.get("Driver") == "local" for mount in mounts)),
         "Networks": ",".join(sorted(networks)),
         "Platform": None,
     }

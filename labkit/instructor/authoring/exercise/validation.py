@@ -75,6 +75,26 @@ def _findings(grader: Grader, say: Callable[[str], None]) -> Iterator[Finding]:
     yield from (Finding(False, text) for text in misspelt)
     if misspelt or any(incident_mistakes(exercise)):
         return  # every run would only repeat them
+    yield from _review_points(exercise, say)
+    _prepare_machine(grader, say)
+    has_failed = False
+    for trial in _try_variants(grader, say):
+        has_failed |= not trial.is_ok
+        yield trial
+    if has_failed:
+        return  # the solution would fail for the same reason, and say less
+    yield from _run_solution(grader, solution, mistakes)
+    yield _run(grader, "untouched exercise", exercise.notebook, 0)
+    for path, notebook, points in planted:
+        finding = _run(grader, f"{PLANTED}/{path.name}", notebook, points)
+        if not finding.is_ok:
+            advice = f"if you changed the checks, update {PLANTED}/points.toml"
+            finding = replace(finding, details=(*finding.details, advice))
+        yield finding
+
+
+def _review_points(exercise: Exercise, say: Callable[[str], None]) -> Iterator[Finding]:
+    """List the written questions, and point out checks that cannot give partial credit."""
     for number, question in enumerate(written_questions(exercise.notebook), 1):
         label = f"written question {number}"
         yield Finding(True, f"{label}: {format_points(question.points)} more, marked by you")
@@ -89,6 +109,11 @@ def _findings(grader: Grader, say: Callable[[str], None]) -> Iterator[Finding]:
             f"note: a missing object costs all the points of {', '.join(undeclared)}; for partial "
             "credit, give @check the number of verdicts as out_of"
         )
+
+
+def _prepare_machine(grader: Grader, say: Callable[[str], None]) -> None:
+    """Get the exercise's images. Raises Unavailable if this machine cannot grade it."""
+    exercise = grader.exercise
     if unmet := unmet_needs(exercise, grader.factory):
         raise Unavailable(
             f"cannot validate {exercise.name}: this machine cannot enforce {', '.join(unmet)}",
@@ -96,36 +121,33 @@ def _findings(grader: Grader, say: Callable[[str], None]) -> Iterator[Finding]:
         )
     if problems := prepare_images(exercise, grader.factory, say):
         raise Unavailable(f"cannot validate {exercise.name}: {problems[0]}", hint="labkit doctor")
-    trials = []
-    for offer in offers_of(exercise):
+
+
+def _try_variants(grader: Grader, say: Callable[[str], None]) -> Iterator[Finding]:
+    for offer in offers_of(grader.exercise):
         unlisted = [name for name in offer.incident.variants if name not in offer.names]
         if unlisted and offer.incident.file:
             say(f"note: exercise.toml does not list {', '.join(unlisted)}, so nobody gets that")
         for name in offer.available:
-            trials.append(replace(_try_variant(grader, offer, name), is_essential=True))
-            yield trials[-1]
-    if not all(finding.is_ok for finding in trials):
-        return  # the solution would fail for the same reason, and say less
+            yield replace(_try_variant(grader, offer, name), is_essential=True)
+
+
+def _run_solution(grader: Grader, solution: Notebook, reported: list[str]) -> Iterator[Finding]:
+    """Run the solution, also with another seed. `reported` has the mistakes found before that."""
+    exercise = grader.exercise
     watcher = WriteWatcher(exercise)
     watched = replace(grader, after_cell=watcher)
     finding = _run(watched, "reference solution", solution, exercise.max_score)
     yield replace(finding, is_essential=True)
     watcher.save()
     for text in structural_mistakes(exercise, solution):
-        if text not in mistakes:  # the run has shown which files the solution writes
+        if text not in reported:  # the run has shown which files the solution writes
             yield Finding(False, text)
     if notebook_seed(exercise.notebook) is not None:
         seed = default_seed(exercise.notebook) + _SEED_OFFSET
         label = f"reference solution with seed {seed}"
         finding = _run(replace(grader, seed=seed), label, solution, exercise.max_score)
         yield replace(finding, is_essential=True)
-    yield _run(grader, "untouched exercise", exercise.notebook, 0)
-    for path, notebook, points in planted:
-        finding = _run(grader, f"{PLANTED}/{path.name}", notebook, points)
-        if not finding.is_ok:
-            advice = f"if you changed the checks, update {PLANTED}/points.toml"
-            finding = replace(finding, details=(*finding.details, advice))
-        yield finding
 
 
 def _try_variant(grader: Grader, offer: Offer, name: str) -> Finding:
