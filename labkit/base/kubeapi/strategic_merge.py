@@ -48,23 +48,27 @@ def _merge_mapping(value: JsonDict, patch: Mapping[str, Any], type_: SchemaType)
             continue
         if patch_value is None:
             result.pop(name, None)
-            continue
-        field = _field(type_, name)
-        current = result.get(name)
-        if isinstance(patch_value, Mapping) and isinstance(current, Mapping):
-            if "replace" in field.strategies:
-                result[name] = _strip_directives(patch_value)
-            else:
-                result[name] = _merge_mapping(dict(current), patch_value, field.type)
-        elif isinstance(patch_value, list):
-            order = patch.get(_ORDER + name)
-            result[name] = _merge_list(
-                current if isinstance(current, list) else [], patch_value, field, order
-            )
-        elif isinstance(patch_value, Mapping):
-            result[name] = _merge_mapping({}, patch_value, field.type)
         else:
-            result[name] = patch_value
+            order = patch.get(_ORDER + name)
+            result[name] = _merge_field(result.get(name), patch_value, _field(type_, name), order)
+    _apply_list_directives(result, patch, type_)
+    return result
+
+
+def _merge_field(current: Any, patch: Any, field: SchemaField, order: Any) -> Any:
+    if isinstance(patch, list):
+        return _merge_list(current if isinstance(current, list) else [], patch, field, order)
+    if not isinstance(patch, Mapping):
+        return patch
+    if not isinstance(current, Mapping):
+        return _merge_mapping({}, patch, field.type)
+    if "replace" in field.strategies:
+        return _strip_directives(patch)
+    return _merge_mapping(dict(current), patch, field.type)
+
+
+def _apply_list_directives(result: JsonDict, patch: Mapping[str, Any], type_: SchemaType) -> None:
+    """Delete items from lists of scalars, and reorder the lists that the patch does not change."""
     for name, removed in patch.items():
         field_name = name.removeprefix(_REMOVE)
         if field_name != name and isinstance(result.get(field_name), list):
@@ -74,7 +78,6 @@ def _merge_mapping(value: JsonDict, patch: Mapping[str, Any], type_: SchemaType)
         if field_name != name and field_name not in patch and field_name in result:
             field = _field(type_, field_name)
             result[field_name] = _order_items(result[field_name], order, result[field_name], field)
-    return result
 
 
 def _field(type_: SchemaType, name: str) -> SchemaField:

@@ -59,6 +59,46 @@ _REQUIRED_KEYS = {"depends_on": ("condition",), "ulimits": ("soft", "hard")}
 
 def normalize_service(name: str, service: JsonDict, node: Node, place: ProjectLocation) -> JsonDict:
     """Return a service with all of Compose's defaults filled in."""
+    _warn_of_ignored_keys(name, service, place)
+    _check_required_keys(name, node)
+    service.pop("extends", None)
+    service = {"command": None, "entrypoint": None, **service}
+    if service.get("pre_start") and service.get("image"):
+        service["pre_start"] = [
+            {"image": service["image"], **hook} for hook in service["pre_start"]
+        ]
+    environment: dict[str, Any] = {}
+    try:
+        environment |= _read_env_files(service.pop("env_file", ()), node, place)
+    except ComposeFileError as error:  # raised later, and only if this service is selected
+        place.unread[name] = error
+    environment |= _resolved(service.get("environment", {}), place.environment)
+    if environment:
+        service["environment"] = environment
+    labels: dict[str, str] = {}
+    for path in service.pop("label_file", ()):
+        file_labels = read_variables(read_source(path), place.environment, place.unset)
+        labels |= {name: value or "" for name, value in file_labels.items()}
+    if labels:
+        service["labels"] = labels | service.get("labels", {})
+    build = service.get("build")
+    if build is not None:
+        build.setdefault("context", str(place.folder))
+        if "dockerfile_inline" not in build:
+            build.setdefault("dockerfile", "Dockerfile")
+        if "args" in build:
+            build["args"] = _resolved(build["args"], place.environment)
+    if not service.get("networks"):
+        service.pop("networks", None)
+        if "network_mode" not in service:
+            service["networks"] = {"default": None}
+    _imply_dependencies(service)
+    for mount in (*service.get("secrets", ()), *(build or {}).get("secrets", ())):
+        mount.setdefault("target", f"/run/secrets/{mount['source']}")
+    return dict(apply_output_format(service, SERVICE))
+
+
+def _warn_of_ignored_keys(name: str, service: JsonDict, place: ProjectLocation) -> None:
     for key, reason in _UNSUPPORTED_KEYS.items():
         if service.get(key):
             place.warn(f"services.{name}.{key} has no effect: {reason}")
@@ -71,43 +111,6 @@ def normalize_service(name: str, service: JsonDict, node: Node, place: ProjectLo
                 f"services.{name}.deploy.{key_path} has no effect here: only `docker stack "
                 "deploy` uses it"
             )
-    _check_required_keys(name, node)
-    service.pop("extends", None)
-    service = {"command": None, "entrypoint": None, **service}
-    if service.get("pre_start") and service.get("image"):
-        service["pre_start"] = [
-            {"image": service["image"], **hook} for hook in service["pre_start"]
-        ]
-    project_environment = place.environment
-    environment: dict[str, Any] = {}
-    try:
-        environment |= _read_env_files(service.pop("env_file", ()), node, place)
-    except ComposeFileError as error:  # raised later, and only if this service is selected
-        place.unread[name] = error
-    environment |= _resolved(service.get("environment", {}), project_environment)
-    if environment:
-        service["environment"] = environment
-    labels: dict[str, str] = {}
-    for path in service.pop("label_file", ()):
-        file_labels = read_variables(read_source(path), project_environment, place.unset)
-        labels |= {name: value or "" for name, value in file_labels.items()}
-    if labels:
-        service["labels"] = labels | service.get("labels", {})
-    build = service.get("build")
-    if build is not None:
-        build.setdefault("context", str(place.folder))
-        if "dockerfile_inline" not in build:
-            build.setdefault("dockerfile", "Dockerfile")
-        if "args" in build:
-            build["args"] = _resolved(build["args"], project_environment)
-    if not service.get("networks"):
-        service.pop("networks", None)
-        if "network_mode" not in service:
-            service["networks"] = {"default": None}
-    _imply_dependencies(service)
-    for mount in (*service.get("secrets", ()), *(build or {}).get("secrets", ())):
-        mount.setdefault("target", f"/run/secrets/{mount['source']}")
-    return dict(apply_output_format(service, SERVICE))
 
 
 def _check_required_keys(name: str, node: Node) -> None:

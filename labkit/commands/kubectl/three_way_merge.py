@@ -40,36 +40,40 @@ def three_way_patch(before: Any, wanted: Any, live: Any, *, strategic: bool = Tr
 
     `before` is the last applied manifest.
     """
+    before = before or {}
     result: JsonDict = {}
     for name, value in wanted.items():
-        current, old = live.get(name), (before or {}).get(name)
-        if value is None:
-            # For a custom resource, kubectl sends a null only when it is new in the manifest.
-            reference = live if strategic else before or {}
-            if name not in reference or reference[name] is not None:
-                result[name] = None
-        elif isinstance(value, Mapping) and isinstance(current, Mapping):
-            nested = three_way_patch(
-                old if isinstance(old, Mapping) else {}, value, current, strategic=strategic
-            )
-            if nested and strategic and name in _RETAIN_KEYS_FIELDS:
-                nested["$retainKeys"] = _keys_with_values(value)
-            if nested:
-                result[name] = nested
-        elif isinstance(value, list) and isinstance(current, list) and value != current:
-            key = merge_key(name, [*value, *current]) if strategic else ""
-            if key:
-                result |= _list_patch(name, key, old or [], value, current)
-            elif strategic and name == "finalizers":
-                result |= _set_patch(name, old or [], value, current)
-            else:
-                result[name] = value
-        elif value != current:
-            result[name] = value
-    for name in (before or {}).keys() - wanted.keys():
+        if value is not None:
+            result |= _field_patch(name, before.get(name), value, live.get(name), strategic)
+            continue
+        # For a custom resource, kubectl sends a null only when it is new in the manifest.
+        reference = live if strategic else before
+        if name not in reference or reference[name] is not None:
+            result[name] = None
+    for name in before.keys() - wanted.keys():
         if name in live:
             result[name] = None
     return result
+
+
+def _field_patch(name: str, before: Any, desired: Any, live: Any, strategic: bool) -> JsonDict:
+    """Return the entries of a patch for one field: none, its value, or a list's directives."""
+    if isinstance(desired, Mapping) and isinstance(live, Mapping):
+        old = before if isinstance(before, Mapping) else {}
+        nested = three_way_patch(old, desired, live, strategic=strategic)
+        if not nested:
+            return {}
+        if strategic and name in _RETAIN_KEYS_FIELDS:
+            nested["$retainKeys"] = _keys_with_values(desired)
+        return {name: nested}
+    if desired == live:
+        return {}
+    if strategic and isinstance(desired, list) and isinstance(live, list):
+        if key := merge_key(name, [*desired, *live]):
+            return _list_patch(name, key, before or [], desired, live)
+        if name == "finalizers":
+            return _set_patch(name, before or [], desired, live)
+    return {name: desired}
 
 
 def _keys_with_values(mapping: Mapping[str, Any]) -> list[str]:

@@ -40,6 +40,13 @@ class CreateOptions:
 
 
 _INTERFACE = "com.docker.network.endpoint.ifname"
+_STRING_FIELDS = {
+    "hostname": "Hostname",
+    "domainname": "Domainname",
+    "user": "User",
+    "working_dir": "WorkingDir",
+    "stop_signal": "StopSignal",
+}
 
 
 def create_body(
@@ -51,35 +58,8 @@ def create_body(
         "Labels": _labels(project, service_name, service, making),
         "AttachStdout": True,
         "AttachStderr": True,
-        "Tty": bool(service.get("tty")),
-        "OpenStdin": bool(service.get("stdin_open")),
-        "Env": _environment(service.get("environment") or {}),
+        **_config(service),
     }
-    string_fields = {
-        "hostname": "Hostname",
-        "domainname": "Domainname",
-        "user": "User",
-        "working_dir": "WorkingDir",
-        "stop_signal": "StopSignal",
-    }
-    body |= {field: str(service[key]) for key, field in string_fields.items() if service.get(key)}
-    for key, field in (("command", "Cmd"), ("entrypoint", "Entrypoint")):
-        if service.get(key) is not None:
-            body[field] = [str(arg) for arg in service[key]]
-    if service.get("stop_grace_period"):
-        body["StopTimeout"] = _nanoseconds(service["stop_grace_period"]) // 1_000_000_000
-    ports = [
-        f"{mapping['target']}/{mapping.get('protocol') or 'tcp'}"
-        for mapping in service.get("ports") or ()
-    ]
-    exposed = [
-        port if "/" in port else f"{port}/tcp" for port in map(str, service.get("expose") or ())
-    ]
-    if ports or exposed:
-        body["ExposedPorts"] = {port: {} for port in (*exposed, *ports)}
-    health = _healthcheck(service.get("healthcheck"))
-    if health is not None:
-        body["Healthcheck"] = health
     host = host_config(service, project.working_dir, making.owners or {})
     binds, mounted, anonymous = mounts(project, service, making.image, making.inherited)
     if anonymous:
@@ -97,6 +77,37 @@ def create_body(
         host["NetworkMode"], endpoints = _endpoints(project, service_name, service, making)
         body["NetworkingConfig"] = {"EndpointsConfig": endpoints}
     return body
+
+
+def _config(service: JsonDict) -> JsonDict:
+    """Return the fields of a container's Config that depend only on its service."""
+    config: JsonDict = {
+        "Tty": bool(service.get("tty")),
+        "OpenStdin": bool(service.get("stdin_open")),
+        "Env": _environment(service.get("environment") or {}),
+    }
+    for key, field in _STRING_FIELDS.items():
+        if service.get(key):
+            config[field] = str(service[key])
+    for key, field in (("command", "Cmd"), ("entrypoint", "Entrypoint")):
+        if service.get(key) is not None:
+            config[field] = [str(arg) for arg in service[key]]
+    if service.get("stop_grace_period"):
+        config["StopTimeout"] = _nanoseconds(service["stop_grace_period"]) // 1_000_000_000
+    if ports := _exposed_ports(service):
+        config["ExposedPorts"] = {port: {} for port in ports}
+    if (health := _healthcheck(service.get("healthcheck"))) is not None:
+        config["Healthcheck"] = health
+    return config
+
+
+def _exposed_ports(service: JsonDict) -> list[str]:
+    exposed = [str(port) for port in service.get("expose") or ()]
+    published = [
+        f"{mapping['target']}/{mapping.get('protocol') or 'tcp'}"
+        for mapping in service.get("ports") or ()
+    ]
+    return [port if "/" in port else f"{port}/tcp" for port in (*exposed, *published)]
 
 
 def _labels(

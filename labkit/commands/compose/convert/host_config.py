@@ -178,8 +178,8 @@ def _limits(service: JsonDict) -> JsonDict:
     resources = (service.get("deploy") or {}).get("resources") or {}
     deploy_limits, reservations = resources.get("limits") or {}, resources.get("reservations") or {}
     cpus = deploy_limits.get("cpus") or service.get("cpus") or 0
-    blkio = service.get("blkio_config") or {}
-    limits: JsonDict = {
+    devices = [*(service.get("gpus") or ()), *(reservations.get("devices") or ())]
+    return {
         "Memory": _bytes(deploy_limits.get("memory") or service.get("mem_limit")),
         "MemoryReservation": _bytes(reservations.get("memory") or service.get("mem_reservation")),
         "MemorySwap": _bytes(service.get("memswap_limit")),
@@ -192,6 +192,13 @@ def _limits(service: JsonDict) -> JsonDict:
         "CpusetCpus": str(service.get("cpuset") or ""),
         "PidsLimit": int(deploy_limits.get("pids") or service.get("pids_limit") or 0),
         "ShmSize": _bytes(service.get("shm_size")),
+        **_block_io_limits(service.get("blkio_config") or {}),
+        "DeviceRequests": [_device_request(device) for device in devices],
+    }
+
+
+def _block_io_limits(blkio: JsonDict) -> JsonDict:
+    limits: JsonDict = {
         "BlkioWeight": int(blkio.get("weight") or 0),
         "BlkioWeightDevice": [
             {"Path": device["path"], "Weight": int(device["weight"])}
@@ -208,15 +215,14 @@ def _limits(service: JsonDict) -> JsonDict:
             {"Path": device["path"], "Rate": _bytes(device["rate"])}
             for device in blkio.get(key) or ()
         ]
-    requests = [*(service.get("gpus") or ()), *(reservations.get("devices") or ())]
-    limits["DeviceRequests"] = [
-        {
-            "Driver": device.get("driver") or "",
-            "Count": int(device.get("count") or 0),
-            "DeviceIDs": device.get("device_ids"),
-            "Capabilities": [device.get("capabilities") or ["gpu"]],
-            "Options": device.get("options") or {},
-        }
-        for device in requests
-    ]
     return limits
+
+
+def _device_request(device: JsonDict) -> JsonDict:
+    return {
+        "Driver": device.get("driver") or "",
+        "Count": int(device.get("count") or 0),
+        "DeviceIDs": device.get("device_ids"),
+        "Capabilities": [device.get("capabilities") or ["gpu"]],
+        "Options": device.get("options") or {},
+    }

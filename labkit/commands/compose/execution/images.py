@@ -8,10 +8,10 @@ import math
 import re
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, Literal, cast
 
 from labkit.base.errors import CommandError, LabkitError, NotFound
 from labkit.base.output.sanitize import for_terminal
@@ -60,37 +60,19 @@ def ensure_images(
     naming = call.naming(project.name)
     names = {service: naming.image(project.services[service], service) for service in services}
     images = {name: find_image(call.client, name) for name in dict.fromkeys(names.values())}
-    policies = {
-        service: _policy(project.services[service], pull, images[name])
+    sources = {
+        service: _image_source(project.services[service], images[name], build=build, pull=pull)
         for service, name in names.items()
     }
-    for service in services:
-        definition = project.services[service]
-        if definition.get("build") and build:
-            policies[service] = "build"
-        elif not definition.get("image") and policies[service] != "build":
-            policies[service] = "never"  # no registry has a name made from the project's
-    builds = [
-        service
-        for service, name in names.items()
-        if project.services[service].get("build")
-        and build is not False
-        and policies[service] != "always"
-        and (policies[service] == "build" or images[name] is None)
-    ]
-    built = {
-        names[service] for service in builds
-    }  # one service may use an image that another builds
+    builds = [service for service in names if sources[service] == "build"]
+    built = {names[service] for service in builds}  # one service may use another's image
     pulls: dict[str, ParallelTask] = {}
     warnings: list[str] = []
-    for service_name, name in names.items():
-        needs_pull = policies[service_name] == "always" or (
-            images[name] is None and policies[service_name] not in ("never", "build")
-        )
-        if needs_pull and name not in pulls and name not in built:
-            definition = project.services[service_name]
+    for service, name in names.items():
+        if sources[service] == "pull" and name not in pulls and name not in built:
+            definition = project.services[service]
             pulls[name] = pull_task(
-                call.client, service_name, name, definition, quiet=quiet, warn=warnings.append
+                call.client, service, name, definition, quiet=quiet, warn=warnings.append
             )
     if call.is_dry:
         for service in builds:
@@ -105,12 +87,28 @@ def ensure_images(
         call.surface.err(warning)
     for service in builds:
         build_service(call, project, service)
-    for name in {*pulls, *(names[service] for service in builds)}:
+    for name in {*pulls, *built}:
         images[name] = find_image(call.client, name)
     return {
         service: (name, _require_image(service, name, images[name]))
         for service, name in names.items()
     }
+
+
+def _image_source(
+    service: JsonDict, image: JsonDict | None, *, build: bool | None, pull: str
+) -> Literal["build", "pull", "engine"]:
+    """Return where a service gets its image. `image` is the one that the engine has now."""
+    policy = _policy(service, pull, image)
+    if service.get("build") and build:
+        return "build"
+    if not service.get("image") and policy != "build":
+        policy = "never"  # no registry has a name made from the project's
+    if policy == "always":
+        return "pull"
+    if service.get("build") and build is None and (policy == "build" or image is None):
+        return "build"
+    return "pull" if image is None and policy not in ("never", "build") else "engine"
 
 
 def _require_image(service: str, name: str, image: JsonDict | None) -> JsonDict:
@@ -225,29 +223,7 @@ def build_service(
     build: JsonDict = definition["build"]
     _check_buildkit_options(call, service, build)
     name = call.naming(project.name).image(definition, service)
-    args = ["build", "-t", name, *flags]
-    for tag in build.get("tags") or ():
-        args += ["-t", str(tag)]
-    build_args = dict(build.get("args") or {})
-    for text in arguments:
-        key, equals, value = text.partition("=")
-        build_args[key] = value if equals else project.environment.get(key)
-    for key, value in build_args.items():
-        if value is not None:
-            args += ["--build-arg", f"{key}={value}"]
-    for key, value in (build.get("labels") or {}).items():
-        args += ["--label", f"{key}={value}"]
-    for key, flag in _BUILD_FLAGS.items():
-        if build.get(key):
-            args += [flag, str(build[key])]
-    for key, flag in (("no_cache", "--no-cache"), ("pull", "--pull")):
-        args += [flag] if build.get(key) and flag not in args else []
-    for image in build.get("cache_from") or ():
-        args += ["--cache-from", str(image)]
-    for limit in ulimits(build.get("ulimits") or {}):
-        args += ["--ulimit", f"{limit['Name']}={limit['Soft']}:{limit['Hard']}"]
-    for stage in build.get("no_cache_filter") or ():
-        args += ["--no-cache-filter", str(stage)]
+    args = ["build", "-t", name, *flags, *_build_options(project, build, arguments, flags)]
     for key, source in (build.get("additional_contexts") or {}).items():
         location, base = source, source.removeprefix("service:")
         if base != source:
@@ -279,6 +255,38 @@ _BUILD_FLAGS = {
     "shm_size": "--shm-size",
     "isolation": "--isolation",
 }
+
+
+def _build_options(
+    project: Project, build: JsonDict, arguments: Sequence[str], given_flags: Sequence[str]
+) -> list[str]:
+    """Translate the plain keys of a `build` section, and `arguments`, for `docker build`."""
+    args = _repeated("-t", build.get("tags"))
+    args += _repeated("--build-arg", _build_args(project, build, arguments))
+    for key, value in (build.get("labels") or {}).items():
+        args += ["--label", f"{key}={value}"]
+    for key, flag in _BUILD_FLAGS.items():
+        if build.get(key):
+            args += [flag, str(build[key])]
+    for key, flag in (("no_cache", "--no-cache"), ("pull", "--pull")):
+        if build.get(key) and flag not in given_flags:
+            args.append(flag)
+    args += _repeated("--cache-from", build.get("cache_from"))
+    for limit in ulimits(build.get("ulimits") or {}):
+        args += ["--ulimit", f"{limit['Name']}={limit['Soft']}:{limit['Hard']}"]
+    return args + _repeated("--no-cache-filter", build.get("no_cache_filter"))
+
+
+def _repeated(flag: str, values: Iterable[object] | None) -> list[str]:
+    return [arg for value in values or () for arg in (flag, str(value))]
+
+
+def _build_args(project: Project, build: JsonDict, arguments: Sequence[str]) -> list[str]:
+    values = dict(build.get("args") or {})
+    for text in arguments:
+        key, equals, value = text.partition("=")
+        values[key] = value if equals else project.environment.get(key)
+    return [f"{key}={value}" for key, value in values.items() if value is not None]
 
 
 def _check_base(services: Mapping[str, JsonDict], base: str, chain: tuple[str, ...]) -> None:

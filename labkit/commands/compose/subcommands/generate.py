@@ -67,32 +67,8 @@ def generate(call: ComposeCall) -> None:
 
 
 def _service(container: JsonDict, image: Mapping[str, Any]) -> JsonDict:
-    config, host = container["Config"], container["HostConfig"]
-    service: JsonDict = {"image": config["Image"]}
-    for field, key in _CONFIG.items():
-        if config.get(field) and config[field] != image.get(field):
-            service[key] = config[field]
-    image_env = set(image.get("Env") or ())
-    service["environment"] = [entry for entry in config.get("Env") or () if entry not in image_env]
-    labels, image_labels = config.get("Labels") or {}, image.get("Labels") or {}
-    service["labels"] = {
-        key: value
-        for key, value in labels.items()
-        if image_labels.get(key) != value and not key.startswith(_COMPOSE_LABEL_PREFIX)
-    }
-    if config.get("Hostname") and not container["Id"].startswith(config["Hostname"]):
-        service["hostname"] = config["Hostname"]
-    for key, field in PASSTHROUGH_FIELDS.items():
-        if host.get(field) != _ENGINE_DEFAULTS.get(field):
-            service[key] = host.get(field)
-    service |= {key: host.get(field) for field, key in _LIMITS.items()}
-    if host.get("NanoCpus"):
-        service["cpus"] = host["NanoCpus"] / 1e9
-    restart = host["RestartPolicy"]
-    if restart["Name"] not in ("", "no"):
-        count = restart.get("MaximumRetryCount")
-        service["restart"] = f"{restart['Name']}:{count}" if count else restart["Name"]
-    service["ports"] = _ports(host.get("PortBindings") or {})
+    host = container["HostConfig"]
+    service = _config_keys(container, image) | _host_config_keys(host)
     service["volumes"] = _volumes(container, image.get("Volumes") or {})
     service["tmpfs"] = [
         f"{path}:{options}" if options else path
@@ -105,6 +81,42 @@ def _service(container: JsonDict, image: Mapping[str, Any]) -> JsonDict:
         attached = container["NetworkSettings"]["Networks"]
         service["networks"] = [name for name in attached if name not in _DEFAULT_NETWORKS]
     return {key: value for key, value in service.items() if value}
+
+
+def _config_keys(container: JsonDict, image: Mapping[str, Any]) -> JsonDict:
+    """Return the service keys for what a container's Config adds to its image's."""
+    config = container["Config"]
+    service: JsonDict = {"image": config["Image"]}
+    for field, key in _CONFIG.items():
+        if config.get(field) != image.get(field):
+            service[key] = config.get(field)
+    image_env = set(image.get("Env") or ())
+    service["environment"] = [entry for entry in config.get("Env") or () if entry not in image_env]
+    labels, image_labels = config.get("Labels") or {}, image.get("Labels") or {}
+    service["labels"] = {
+        key: value
+        for key, value in labels.items()
+        if image_labels.get(key) != value and not key.startswith(_COMPOSE_LABEL_PREFIX)
+    }
+    if not container["Id"].startswith(config.get("Hostname") or ""):
+        service["hostname"] = config["Hostname"]
+    return service
+
+
+def _host_config_keys(host: JsonDict) -> JsonDict:
+    service: JsonDict = {}
+    for key, field in PASSTHROUGH_FIELDS.items():
+        if host.get(field) != _ENGINE_DEFAULTS.get(field):
+            service[key] = host.get(field)
+    service |= {key: host.get(field) for field, key in _LIMITS.items()}
+    if host.get("NanoCpus"):
+        service["cpus"] = host["NanoCpus"] / 1e9
+    restart = host["RestartPolicy"]
+    if restart["Name"] not in ("", "no"):
+        count = restart.get("MaximumRetryCount")
+        service["restart"] = f"{restart['Name']}:{count}" if count else restart["Name"]
+    service["ports"] = _ports(host.get("PortBindings") or {})
+    return service
 
 
 def _ports(bindings: Mapping[str, Any]) -> list[str]:

@@ -30,6 +30,7 @@ from labkit.commands.grammar.formatting import (
 )
 
 if TYPE_CHECKING:
+    from labkit.base.types import Json
     from labkit.commands.grammar.tree import Call
 
 
@@ -70,13 +71,12 @@ _CACHE = ListingFormat(
     "{{.UsageCount}}\t{{.Shared}}",
 )
 _ACTIVE_STATES = ("running", "paused", "restarting")
+_UNMEASURED = -1
 
 
-def _summary_row(
-    kind: str, total: int, active: int, size: int, free: int, show_percent: bool
-) -> dict[str, str]:
+def _summary_row(kind: str, *, total: int, active: int, size: int, free: int) -> dict[str, str]:
     reclaimable = format_size(free)
-    if show_percent and size > 0:
+    if kind != "Build Cache" and size > 0:
         reclaimable += f" ({free * 100 // size}%)"
     return {
         "Type": kind,
@@ -87,58 +87,50 @@ def _summary_row(
     }
 
 
-def _usage(volume: Mapping[str, Any]) -> Mapping[str, Any]:
-    return volume.get("UsageData") or {"RefCount": 0, "Size": 0}
-
-
 def _summary(usage: Mapping[str, Any]) -> list[dict[str, str]]:
-    images = usage.get("Images") or []
-    layers = int(usage.get("LayersSize") or 0)
-    used = sum(
-        int(image["Size"]) - int(image["SharedSize"])
-        for image in images
-        if image.get("Containers", 0) > 0 and image["Size"] != -1 and image["SharedSize"] != -1
-    )
-    containers = usage.get("Containers") or []
-    active = [c for c in containers if c.get("State") in _ACTIVE_STATES]
-    size = sum(c.get("SizeRw") or 0 for c in containers)
-    volumes = usage.get("Volumes") or []
-    volume_size = sum(_usage(v)["Size"] for v in volumes if _usage(v)["Size"] != -1)
-    # A size of -1 means that it was not measured.
-    free = sum(max(0, _usage(v)["Size"]) for v in volumes if _usage(v)["RefCount"] == 0)
-    cache = usage.get("BuildCache") or []
-    cache_size = sum(record["Size"] for record in cache)
-    cache_free = sum(
-        record["Size"] for record in cache if not record.get("InUse") and not record.get("Shared")
-    )
-    in_use = sum(1 for image in images if image.get("Containers", 0) > 0)
     return [
-        _summary_row("Images", len(images), in_use, layers, layers - used, True),
-        _summary_row(
-            "Containers",
-            len(containers),
-            len(active),
-            size,
-            size - sum(c.get("SizeRw") or 0 for c in active),
-            True,
-        ),
-        _summary_row(
-            "Local Volumes",
-            len(volumes),
-            sum(1 for v in volumes if _usage(v)["RefCount"] > 0),
-            volume_size,
-            free,
-            True,
-        ),
-        _summary_row(
-            "Build Cache",
-            len(cache),
-            sum(1 for record in cache if record.get("InUse")),
-            cache_size,
-            cache_free,
-            False,
-        ),
+        _image_summary(usage.get("Images") or [], size=int(usage.get("LayersSize") or 0)),
+        _container_summary(usage.get("Containers") or []),
+        _volume_summary(usage.get("Volumes") or []),
+        _cache_summary(usage.get("BuildCache") or []),
     ]
+
+
+def _image_summary(images: Sequence[Json], size: int) -> dict[str, str]:
+    active = [image for image in images if image.get("Containers", 0) > 0]
+    used = 0
+    for image in active:
+        if _UNMEASURED not in (image["Size"], image["SharedSize"]):
+            used += int(image["Size"]) - int(image["SharedSize"])
+    return _summary_row(
+        "Images", total=len(images), active=len(active), size=size, free=size - used
+    )
+
+
+def _container_summary(containers: Sequence[Json]) -> dict[str, str]:
+    active = [container for container in containers if container.get("State") in _ACTIVE_STATES]
+    size = sum(container.get("SizeRw") or 0 for container in containers)
+    free = size - sum(container.get("SizeRw") or 0 for container in active)
+    return _summary_row(
+        "Containers", total=len(containers), active=len(active), size=size, free=free
+    )
+
+
+def _volume_summary(volumes: Sequence[Json]) -> dict[str, str]:
+    usages = [volume["UsageData"] for volume in volumes if volume.get("UsageData")]
+    active = sum(usage["RefCount"] > 0 for usage in usages)
+    measured = [usage for usage in usages if usage["Size"] != _UNMEASURED]
+    size = sum(usage["Size"] for usage in measured)
+    free = sum(usage["Size"] for usage in measured if usage["RefCount"] == 0)
+    return _summary_row("Local Volumes", total=len(volumes), active=active, size=size, free=free)
+
+
+def _cache_summary(records: Sequence[Json]) -> dict[str, str]:
+    unused = [record for record in records if not record.get("InUse")]
+    active = len(records) - len(unused)
+    size = sum(record["Size"] for record in records)
+    free = sum(record["Size"] for record in unused if not record.get("Shared"))
+    return _summary_row("Build Cache", total=len(records), active=active, size=size, free=free)
 
 
 def _format_time(text: str | None) -> str:

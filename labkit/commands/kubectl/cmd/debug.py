@@ -83,11 +83,7 @@ def debug(call: Call) -> int:
         if flags[flag]:
             raise CommandError(f"error: --{flag} may only be used with --copy-to")
     required_flag(call, "image")
-    container = flags["container"]
-    if not container:
-        container = "debugger-" + _suffix()
-        if not flags["quiet"]:
-            call.warn(f"Defaulting debug container name to {container}.")
+    container = flags["container"] or _default_name(call)
     if flags["target"] and not flags["quiet"]:
         call.warn(
             f'Targeting container "{flags["target"]}". If you don\'t see processes from this '
@@ -118,13 +114,7 @@ def _debug_copy(call: Call, path: str, pod: JsonDict) -> int:
     if not (flags["image"] or flags["set-image"] or command):
         raise CommandError("error: you must specify --image, --set-image or command arguments")
     containers = {container["name"]: container for container in spec["containers"]}
-    images = parse_labels(",".join(flags["set-image"]))
-    if unknown := sorted(images.keys() - containers.keys() - {"*"}):
-        raise CommandError(f'error: unable to find container named "{unknown[0]}"')
-    for name, container in containers.items():
-        container["image"] = images.get(name) or images.get("*") or container["image"]
-        for probe in ("livenessProbe", "readinessProbe", "startupProbe"):
-            container.pop(probe, None)
+    _prepare_containers(containers, parse_labels(",".join(flags["set-image"])))
     name = flags["container"]
     if name in containers:
         changes = _container(call, name)
@@ -134,10 +124,7 @@ def _debug_copy(call: Call, path: str, pod: JsonDict) -> int:
             containers[name].pop("args", None)
         containers[name] |= changes
     elif flags["image"]:
-        if not name:
-            name = "debugger-" + _suffix()
-            if not flags["quiet"]:
-                call.warn(f"Defaulting debug container name to {name}.")
+        name = name or _default_name(call)
         spec["containers"].append(_container(call, name))
         spec["shareProcessNamespace"] = flags["share-processes"]
     elif name or command or flags["stdin"] or flags["attach"]:
@@ -156,6 +143,16 @@ def _debug_copy(call: Call, path: str, pod: JsonDict) -> int:
     if flags["replace"]:
         call.write("DELETE", path, {"gracePeriodSeconds": 0})
     return _attach_if_requested(call, f"{pods}/{flags['copy-to']}", name, "containerStatuses")
+
+
+def _prepare_containers(containers: dict[str, JsonDict], images: dict[str, str]) -> None:
+    """Apply `--set-image` to a copy's containers, and remove the probes that could restart them."""
+    if unknown := sorted(images.keys() - containers.keys() - {"*"}):
+        raise CommandError(f'error: unable to find container named "{unknown[0]}"')
+    for name, container in containers.items():
+        container["image"] = images.get(name) or images.get("*") or container["image"]
+        for probe in ("livenessProbe", "readinessProbe", "startupProbe"):
+            container.pop(probe, None)
 
 
 def _debug_node(call: Call, path: str) -> int:
@@ -186,6 +183,13 @@ def _debug_node(call: Call, path: str) -> int:
     pods = f"/api/v1/namespaces/{call.namespace}/pods"
     call.write("POST", pods, value, manager="kubectl-debug")
     return _attach_if_requested(call, f"{pods}/{name}", container, "containerStatuses")
+
+
+def _default_name(call: Call) -> str:
+    name = "debugger-" + _suffix()
+    if not call.flags["quiet"]:
+        call.warn(f"Defaulting debug container name to {name}.")
+    return name
 
 
 def _suffix() -> str:

@@ -6,6 +6,7 @@ from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
+from labkit.commands.kubectl.discovery import Kind
 from labkit.commands.kubectl.generators import create_object, parse_labels, parse_port, service_body
 from labkit.commands.kubectl.manifests import target_objects
 from labkit.commands.kubectl.options import CREATE_FLAGS, FILES
@@ -42,41 +43,11 @@ def expose(call: Call) -> int:
     if len(objects) != 1:
         raise CommandError("error: name exactly one object to expose")
     kind, source = objects[0]
-    spec = source.get("spec", {})
-    if kind.plural not in ("pods", "services") and "template" not in spec:
-        raise CommandError(f"error: cannot expose a {kind.kind}")
-    if kind.plural == "pods":
-        selector, containers = source["metadata"].get("labels") or {}, spec["containers"]
-    elif kind.plural == "services":
-        selector, containers = spec.get("selector") or {}, []
-    else:
-        label_selector = spec.get("selector") or {}
-        selector = label_selector.get("matchLabels", label_selector)
-        containers = spec["template"]["spec"]["containers"]
-    selector = parse_labels(flags["selector"]) or selector
+    own_selector, declared_ports = _selector_and_ports(kind, source)
+    selector = parse_labels(flags["selector"]) or own_selector
     if not selector:
         raise CommandError("error: the object has no labels to select its pods by")
-    declared_ports = [port for container in containers for port in container.get("ports") or ()]
-    declared_ports += [
-        {"containerPort": service_port["port"], **service_port}
-        for service_port in spec.get("ports") or ()
-    ]
-    port_numbers = [parse_port(text) for text in flags["port"].split(",") if text]
-    port_numbers = port_numbers or [declared["containerPort"] for declared in declared_ports]
-    if not port_numbers and flags["cluster-ip"] != "None":
-        raise CommandError(
-            "error: couldn't find port via --port flag or introspection\n"
-            "See 'kubectl expose -h' for help and examples"
-        )
-    ports: list[JsonDict] = []
-    for number in port_numbers:
-        target = flags["target-port"] or str(number)
-        port: JsonDict = {
-            "port": number,
-            "protocol": flags["protocol"] or "TCP",
-            "targetPort": int(target) if target.isdigit() else target,
-        }
-        ports.append(port | ({"name": f"port-{len(ports) + 1}"} if len(port_numbers) > 1 else {}))
+    ports = _service_ports(call, declared_ports)
     settings = {
         "type": flags["type"],
         "clusterIP": flags["cluster-ip"],
@@ -91,3 +62,44 @@ def expose(call: Call) -> int:
         value["metadata"]["labels"] = labels
     create_object(call, value, manager="kubectl-expose", verb="exposed")
     return 0
+
+
+def _selector_and_ports(kind: Kind, source: JsonDict) -> tuple[JsonDict, list[JsonDict]]:
+    """Return the labels of an object's pods, and the container ports that it declares."""
+    spec = source.get("spec", {})
+    if kind.plural == "pods":
+        selector, containers = source["metadata"].get("labels") or {}, spec["containers"]
+    elif kind.plural == "services":
+        selector, containers = spec.get("selector") or {}, []
+    elif "template" in spec:
+        label_selector = spec.get("selector") or {}
+        selector = label_selector.get("matchLabels", label_selector)
+        containers = spec["template"]["spec"]["containers"]
+    else:
+        raise CommandError(f"error: cannot expose a {kind.kind}")
+    ports = [port for container in containers for port in container.get("ports") or ()]
+    ports += [{"containerPort": port["port"], **port} for port in spec.get("ports") or ()]
+    return selector, ports
+
+
+def _service_ports(call: Call, declared_ports: list[JsonDict]) -> list[JsonDict]:
+    flags = call.flags
+    numbers = [parse_port(text) for text in flags["port"].split(",") if text]
+    numbers = numbers or [declared["containerPort"] for declared in declared_ports]
+    if not numbers and flags["cluster-ip"] != "None":
+        raise CommandError(
+            "error: couldn't find port via --port flag or introspection\n"
+            "See 'kubectl expose -h' for help and examples"
+        )
+    ports = []
+    for position, number in enumerate(numbers, 1):
+        target = flags["target-port"] or str(number)
+        port: JsonDict = {
+            "port": number,
+            "protocol": flags["protocol"] or "TCP",
+            "targetPort": int(target) if target.isdigit() else target,
+        }
+        if len(numbers) > 1:
+            port["name"] = f"port-{position}"
+        ports.append(port)
+    return ports

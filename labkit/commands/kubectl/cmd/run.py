@@ -57,25 +57,7 @@ def run(call: Call) -> int:
     name, flags = call.args[0], call.flags
     argv = [*call.args[1:], *(call.after or ())]
     command = argv if flags["command"] else None
-    fields: JsonDict = {"args": argv} if argv and not command else {}
-    if flags["port"]:
-        fields["ports"] = [{"containerPort": parse_port(flags["port"])}]
-    if flags["env"]:
-        for assignment in flags["env"]:
-            if not re.match("[-._a-zA-Z][-._a-zA-Z0-9]*=", assignment):
-                raise CommandError(
-                    f"error: invalid env: {assignment}", hint="write --env NAME=VALUE"
-                )
-        pairs = (assignment.partition("=") for assignment in flags["env"])
-        fields["env"] = [{"name": key, "value": text} for key, _, text in pairs]
-    if flags["image-pull-policy"]:
-        fields["imagePullPolicy"] = flags["image-pull-policy"]
-    if flags["stdin"]:
-        fields |= {"stdin": True, "stdinOnce": True}
-    if flags["tty"]:
-        fields["tty"] = True
-    if flags["privileged"]:
-        fields["securityContext"] = {"privileged": True}
+    fields = _container_fields(call, args=[] if command else argv)
     labels = parse_labels(flags["labels"]) or {"run": name}
     metadata: JsonDict = {"labels": labels, "name": name}
     if flags["annotations"]:
@@ -93,13 +75,7 @@ def run(call: Call) -> int:
         "status": {},
     }
     if flags["overrides"]:
-        try:
-            overrides = load_json(flags["overrides"])
-        except ValueError as error:
-            raise CommandError(f"error: invalid --overrides: {error}") from None
-        if not isinstance(overrides, dict):
-            raise CommandError("error: invalid --overrides: it must be a JSON object")
-        value = merge_patched(value, overrides)
+        value = merge_patched(value, _parse_overrides(flags["overrides"]))
     should_attach = flags["stdin"] or flags["attach"]
     if flags["rm"] and not should_attach:
         raise CommandError(
@@ -121,6 +97,38 @@ def run(call: Call) -> int:
     for obj in filter(None, (service, value)):
         create_object(call, obj, manager="kubectl-run")
     return 0
+
+
+def _container_fields(call: Call, args: list[str]) -> JsonDict:
+    flags = call.flags
+    fields = {
+        "args": args,
+        "ports": flags["port"] and [{"containerPort": parse_port(flags["port"])}],
+        "env": [_parse_variable(assignment) for assignment in flags["env"]],
+        "imagePullPolicy": flags["image-pull-policy"],
+        "stdin": flags["stdin"],
+        "stdinOnce": flags["stdin"],
+        "tty": flags["tty"],
+        "securityContext": flags["privileged"] and {"privileged": True},
+    }
+    return {field: value for field, value in fields.items() if value}
+
+
+def _parse_variable(assignment: str) -> JsonDict:
+    if not re.match("[-._a-zA-Z][-._a-zA-Z0-9]*=", assignment):
+        raise CommandError(f"error: invalid env: {assignment}", hint="write --env NAME=VALUE")
+    name, _, value = assignment.partition("=")
+    return {"name": name, "value": value}
+
+
+def _parse_overrides(text: str) -> JsonDict:
+    try:
+        overrides = load_json(text)
+    except ValueError as error:
+        raise CommandError(f"error: invalid --overrides: {error}") from None
+    if not isinstance(overrides, dict):
+        raise CommandError("error: invalid --overrides: it must be a JSON object")
+    return overrides
 
 
 _START_TIMEOUT_S = 60.0

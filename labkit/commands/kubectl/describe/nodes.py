@@ -42,35 +42,11 @@ def describe_node(ask: ApiGetter, node: Json) -> str:
     text.labels(0, "Labels", labels)
     text.annotations(metadata.get("annotations"))
     text.field(0, "CreationTimestamp", format_timestamp(metadata["creationTimestamp"]))
-    taints = [
-        f"{item['key']}{'=' + item['value'] if item.get('value') else ''}:{item['effect']}"
-        for item in spec.get("taints") or ()
-    ]
-    for number, taint in enumerate(sorted(taints) or ["<none>"]):
-        text.line(0, f"{'' if number else 'Taints:'}\t{taint}")
+    _show_taints(text, spec.get("taints") or ())
     text.field(0, "Unschedulable", format_bool(spec.get("unschedulable")))
     _show_lease(text, ask, metadata["name"])
-    if status.get("conditions"):
-        text.line(0, "Conditions:")
-        names = ("Type", "Status", "LastHeartbeatTime", "LastTransitionTime", "Reason", "Message")
-        text.line(1, "\t".join(names))
-        text.line(1, "\t".join("-" * len(name) for name in names))
-        for item in status["conditions"]:
-            times = (
-                format_timestamp(item.get("lastHeartbeatTime")),
-                format_timestamp(item.get("lastTransitionTime")),
-            )
-            row = (item["type"], item["status"], *times, item.get("reason", ""))
-            text.line(1, " \t".join((*row, item.get("message", ""))))
-    text.line(0, "Addresses:")
-    text.fields(1, [(item["type"], item["address"]) for item in status.get("addresses") or ()])
-    for key in ("capacity", "allocatable"):
-        if status.get(key):
-            text.line(0, f"{key.capitalize()}:")
-            text.fields(1, sorted(status[key].items()))
-    text.line(0, "System Info:")
-    info = status.get("nodeInfo") or {}
-    text.fields(1, [(title, info.get(field, "")) for title, field in _INFO])
+    _show_conditions(text, status.get("conditions") or ())
+    _show_machine(text, status)
     if spec.get("podCIDR"):
         text.field(0, "PodCIDR", spec["podCIDR"])
     if spec.get("podCIDRs"):
@@ -82,6 +58,40 @@ def describe_node(ask: ApiGetter, node: Json) -> str:
     _show_pods(text, pods, status.get("allocatable") or status.get("capacity") or {})
     show_events(text, ask, node)
     return str(text)
+
+
+def _show_taints(text: PrefixWriter, taints: Sequence[Json]) -> None:
+    lines = []
+    for taint in taints:
+        value = f"={taint['value']}" if taint.get("value") else ""
+        lines.append(f"{taint['key']}{value}:{taint['effect']}")
+    text.field(0, "Taints", "\n\t".join(sorted(lines)) or "<none>")
+
+
+def _show_conditions(text: PrefixWriter, conditions: Sequence[Json]) -> None:
+    if not conditions:
+        return
+    text.line(0, "Conditions:")
+    names = ("Type", "Status", "LastHeartbeatTime", "LastTransitionTime", "Reason", "Message")
+    text.line(1, "\t".join(names))
+    text.line(1, "\t".join("-" * len(name) for name in names))
+    for item in conditions:
+        heartbeat = format_timestamp(item.get("lastHeartbeatTime"))
+        transition = format_timestamp(item.get("lastTransitionTime"))
+        row = (item["type"], item["status"], heartbeat, transition, item.get("reason", ""))
+        text.line(1, " \t".join((*row, item.get("message", ""))))
+
+
+def _show_machine(text: PrefixWriter, status: Json) -> None:
+    text.line(0, "Addresses:")
+    text.fields(1, [(item["type"], item["address"]) for item in status.get("addresses") or ()])
+    for key in ("capacity", "allocatable"):
+        if status.get(key):
+            text.line(0, f"{key.capitalize()}:")
+            text.fields(1, sorted(status[key].items()))
+    text.line(0, "System Info:")
+    info = status.get("nodeInfo") or {}
+    text.fields(1, [(title, info.get(field, "")) for title, field in _INFO])
 
 
 def _show_lease(text: PrefixWriter, ask: ApiGetter, name: str) -> None:

@@ -26,42 +26,21 @@ def describe_pod(ask: ApiGetter, pod: Json) -> str:
     text.fields(0, [("Name", metadata["name"]), ("Namespace", metadata["namespace"])])
     if spec.get("priority") is not None:
         text.field(0, "Priority", spec["priority"])
-        if spec.get("priorityClassName"):
-            text.field(0, "Priority Class Name", spec["priorityClassName"])
-    if spec.get("runtimeClassName"):
-        text.field(0, "Runtime Class Name", spec["runtimeClassName"])
-    if spec.get("serviceAccountName"):
-        text.field(0, "Service Account", spec["serviceAccountName"])
+        _show_if_set(text, 0, "Priority Class Name", spec.get("priorityClassName"))
+    _show_if_set(text, 0, "Runtime Class Name", spec.get("runtimeClassName"))
+    _show_if_set(text, 0, "Service Account", spec.get("serviceAccountName"))
     node = spec.get("nodeName")
     text.field(0, "Node", f"{node}/{status.get('hostIP') or ''}" if node else "<none>")
     if status.get("startTime"):
         text.field(0, "Start Time", format_timestamp(status["startTime"]))
     text.labels(0, "Labels", metadata.get("labels"))
     text.annotations(metadata.get("annotations"))
-    if metadata.get("deletionTimestamp"):
-        text.field(0, "Status", f"Terminating (lasts {format_age(metadata['deletionTimestamp'])})")
-        grace = metadata.get("deletionGracePeriodSeconds")
-        if grace is not None:
-            text.field(0, "Termination Grace Period", f"{grace}s")
-    else:
-        text.field(0, "Status", status.get("phase") or "")
-    for key in ("reason", "message"):
-        if status.get(key):
-            text.field(0, key.capitalize(), status[key])
-    profile = ((spec.get("securityContext") or {}).get("seccompProfile") or {}).get("type")
-    if profile:
-        text.field(0, "SeccompProfile", profile)
-    text.field(0, "IP", status.get("podIP") or "")
-    addresses = status.get("podIPs") or ()
-    if addresses:
-        text.line(0, "IPs:")
-        text.fields(1, [("IP", item["ip"]) for item in addresses])
-    else:
-        text.field(0, "IPs", "<none>")
-    if owner := controller_name(pod):
-        text.field(0, "Controlled By", owner)
-    if status.get("nominatedNodeName"):
-        text.field(0, "NominatedNodeName", status["nominatedNodeName"])
+    _show_status(text, metadata, status)
+    profile = (spec.get("securityContext") or {}).get("seccompProfile") or {}
+    _show_if_set(text, 0, "SeccompProfile", profile.get("type"))
+    _show_addresses(text, status)
+    _show_if_set(text, 0, "Controlled By", controller_name(pod))
+    _show_if_set(text, 0, "NominatedNodeName", status.get("nominatedNodeName"))
     if resources := spec.get("resources"):
         text.line(0, "Resources:")
         for field in sorted(resources.keys() & {"limits", "requests"}):
@@ -70,12 +49,37 @@ def describe_pod(ask: ApiGetter, pod: Json) -> str:
     _show_containers(text, pod)
     _show_conditions(text, status)
     show_volumes(text, spec.get("volumes") or (), 0)
-    if status.get("qosClass"):
-        text.field(0, "QoS Class", status["qosClass"])
+    _show_if_set(text, 0, "QoS Class", status.get("qosClass"))
     text.labels(0, "Node-Selectors", spec.get("nodeSelector"))
     text.tolerations(0, spec.get("tolerations") or ())
     show_events(text, ask, pod)
     return str(text)
+
+
+def _show_if_set(text: PrefixWriter, level: int, name: str, value: str | None) -> None:
+    if value:
+        text.field(level, name, value)
+
+
+def _show_status(text: PrefixWriter, metadata: Json, status: Json) -> None:
+    if metadata.get("deletionTimestamp"):
+        text.field(0, "Status", f"Terminating (lasts {format_age(metadata['deletionTimestamp'])})")
+        grace = metadata.get("deletionGracePeriodSeconds")
+        if grace is not None:
+            text.field(0, "Termination Grace Period", f"{grace}s")
+    else:
+        text.field(0, "Status", status.get("phase") or "")
+    _show_if_set(text, 0, "Reason", status.get("reason"))
+    _show_if_set(text, 0, "Message", status.get("message"))
+
+
+def _show_addresses(text: PrefixWriter, status: Json) -> None:
+    text.field(0, "IP", status.get("podIP") or "")
+    if status.get("podIPs"):
+        text.line(0, "IPs:")
+        text.fields(1, [("IP", item["ip"]) for item in status["podIPs"]])
+    else:
+        text.field(0, "IPs", "<none>")
 
 
 def _show_containers(text: PrefixWriter, pod: Json) -> None:
@@ -112,8 +116,7 @@ def show_template(text: PrefixWriter, template: Json) -> None:
     text.labels(1, "Labels", metadata.get("labels"))
     if metadata.get("annotations"):
         text.annotations(metadata["annotations"], "  ")
-    if spec.get("serviceAccountName"):
-        text.field(1, "Service Account", spec["serviceAccountName"])
+    _show_if_set(text, 1, "Service Account", spec.get("serviceAccountName"))
     if spec.get("initContainers"):
         show_containers(text, "Init Containers", spec["initContainers"], (), None)
     show_containers(text, "Containers", spec.get("containers") or (), (), None)
@@ -123,7 +126,6 @@ def show_template(text: PrefixWriter, template: Json) -> None:
         for item in spec["topologySpreadConstraints"]:
             rule = f"{item['whenUnsatisfiable']} when max skew {item['maxSkew']} is exceeded"
             text.line(2, f"{item['topologyKey']}:{rule}")
-    if spec.get("priorityClassName"):
-        text.field(1, "Priority Class Name", spec["priorityClassName"])
+    _show_if_set(text, 1, "Priority Class Name", spec.get("priorityClassName"))
     text.labels(1, "Node-Selectors", spec.get("nodeSelector"))
     text.tolerations(1, spec.get("tolerations") or ())
