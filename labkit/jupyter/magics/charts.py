@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from itertools import pairwise
 from statistics import fmean, median
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from labkit.base.errors import InvalidParameter, Unsupported
 from labkit.base.types import Json
@@ -188,45 +188,69 @@ def _quantity(text: object) -> tuple[float, str] | None:
     return value * (1024 if "i" in unit else 1000) ** power / 1e6, "MB"
 
 
+class _Bar(NamedTuple):
+    label: str
+    text: str
+    """The table's cell, such as `4.4MB`."""
+    value: float
+    unit: str
+
+
 def _bars(
     rows: Sequence[Json], columns: Sequence[str], column: str | None, ax: Axes | None
 ) -> Axes:
+    column = _numeric_column(rows, columns, column)
+    label_column = next((name for name in _LABEL_COLUMNS if name in columns), columns[0])
+    bars = [
+        _Bar(_plain(_label(row, label_column)), _plain(row[column]), *quantity)
+        for row in rows
+        if (quantity := _quantity(row[column]))
+    ]
+    total = sum(bar.value for bar in bars)
+    is_history = label_column == "CREATED BY" and total > 0
+    if is_history:  # most steps of an image's history change only its configuration
+        bars = [bar for bar in bars if bar.value]
+    shown = _largest_bars(bars)
+    axes = _draw_bars(shown, ax or _new_axes(min(1.2 + 0.32 * len(shown), 5.8)))
+    unit = shown[0].unit
+    quantity_label = f"{column} ({unit})" if unit and unit not in column else column
+    omitted = f", the largest {len(shown)} of {len(bars)} rows" if len(bars) > len(shown) else ""
+    axes.set_xlabel(quantity_label + omitted)
+    largest = max(shown, key=lambda bar: bar.value)
+    title = f"Largest {column.lower()}: {largest.label} ({largest.text})"
+    if is_history:
+        share = 100 * largest.value / total
+        title = f"{share:.0f} % of the image's {total:.3g} {unit} is one layer: {largest.label}"
+    axes.set_title(title, loc="right", fontsize=11)  # long labels leave little room above the bars
+    return axes
+
+
+def _numeric_column(rows: Sequence[Json], columns: Sequence[str], requested: str | None) -> str:
+    """Return the requested column of numbers, or else the first. Raises InvalidParameter."""
     # An ID can consist of digits only.
     candidates = [name for name in columns if not name.endswith("ID")]
     numeric = [name for name in candidates if all(_quantity(row[name]) for row in rows)]
-    name = (column or next(iter(numeric), "")).upper()
-    matching = next((candidate for candidate in numeric if candidate.upper() == name), None)
-    if matching is None:
-        raise InvalidParameter(
-            f"cannot plot {column or 'these rows'}: no such column of numbers",
-            hint=f"columns of numbers: {', '.join(numeric) or 'none'}",
-        )
-    label_column = next((name for name in _LABEL_COLUMNS if name in columns), columns[0])
-    quantities = [quantity for row in rows if (quantity := _quantity(row[matching]))]
-    if label_column == "CREATED BY" and any(value for value, _ in quantities):
-        # Most steps of an image's history change only its configuration.
-        rows = [row for row, (value, _) in zip(rows, quantities, strict=True) if value]
-        quantities = [quantity for quantity in quantities if quantity[0]]
-    count, total = len(rows), sum(value for value, _ in quantities)
-    shown = sorted(sorted(range(count), key=lambda index: -quantities[index][0])[:_BARS_MAX])
-    rows, quantities = [rows[index] for index in shown], [quantities[index] for index in shown]
-    labels = [_plain(_label(row, label_column)) for row in rows]
-    axes = ax or _new_axes(min(1.2 + 0.32 * len(rows), 5.8))
-    bars = axes.barh(range(len(rows)), [value for value, _ in quantities], color=_BLUE)
-    axes.bar_label(bars, [_plain(row[matching]) for row in rows], padding=3)
-    axes.set_yticks(range(len(rows)), labels)
+    for name in numeric:
+        if not requested or name.upper() == requested.upper():
+            return name
+    raise InvalidParameter(
+        f"cannot plot {requested or 'these rows'}: no such column of numbers",
+        hint=f"columns of numbers: {', '.join(numeric) or 'none'}",
+    )
+
+
+def _largest_bars(bars: Sequence[_Bar]) -> list[_Bar]:
+    """Return as many of the largest bars as fit, in the table's order."""
+    by_size = sorted(range(len(bars)), key=lambda index: -bars[index].value)
+    return [bars[index] for index in sorted(by_size[:_BARS_MAX])]
+
+
+def _draw_bars(bars: Sequence[_Bar], axes: Axes) -> Axes:
+    drawn = axes.barh(range(len(bars)), [bar.value for bar in bars], color=_BLUE)
+    axes.bar_label(drawn, [bar.text for bar in bars], padding=3)
+    axes.set_yticks(range(len(bars)), [bar.label for bar in bars])
     axes.invert_yaxis()  # the same order as the table
     axes.margins(x=0.15)
-    unit = quantities[0][1]
-    quantity_label = f"{matching} ({unit})" if unit and unit not in matching else matching
-    omitted = f", the largest {len(rows)} of {count} rows" if count > len(rows) else ""
-    axes.set_xlabel(quantity_label + omitted)
-    largest = max(range(len(rows)), key=lambda index: quantities[index][0])
-    title = f"Largest {matching.lower()}: {labels[largest]} ({_plain(rows[largest][matching])})"
-    if label_column == "CREATED BY" and total:
-        share = 100 * quantities[largest][0] / total
-        title = f"{share:.0f} % of the image's {total:.3g} {unit} is one layer: {labels[largest]}"
-    axes.set_title(title, loc="right", fontsize=11)  # long labels leave little room above the bars
     return axes
 
 

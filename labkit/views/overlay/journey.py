@@ -16,8 +16,6 @@ from labkit.views.overlay.code import station_code
 from labkit.views.overlay.tunnel import TunnelPath, path_between
 
 _SEAL = "seal0"
-_NODES = {"cable": "bridge", "bridge": "bridge", "vtep": "VTEP", "seal": _SEAL}
-"""The display names of a node's interfaces, by kind. Any other has its own name."""
 _ARP_SENTENCES = {
     ("own", "out"): "{sender} does not know the MAC address of {target}, so it first sends an ARP "
     "request to everyone. Without a reply, it sends no IP packet.",
@@ -223,104 +221,117 @@ def _steps(
     bridged = ""
     """The node whose bridge step has already been emitted."""
     for number, hop in enumerate(hops):
-        kind, out = hop["kind"], hop["direction"] == "out"
-        node, _, container = hop["place"]["name"].partition("/")
+        kind, node = hop["kind"], _node_of(hop)
+        before = hops[max(number - 1, 0)]
         target = address_name(hop["headers"]["ip"]["dst"], names)
         lost = not flow["arrived"] and number == len(hops) - 1
+        if kind != "own" and ends(before) != ends(hop):
+            say = _rewriting(before, hop, names, virtual, is_reply=flow["is_reply"])
+            yield _step(_station(node, "NAT", "host"), hop, say, flow)
         if kind == "own":
-            container = short_name(container)
-            station = {"owner": container, "node": node, "name": hop["interface"], "kind": kind,
-                       "address": hop["headers"]["ip"]["src" if out else "dst"]}  # fmt: skip
-            say = (
-                f"The container {container} sends an ordinary Ethernet frame to {target}, as if "
-                "both were on one local network."
-                if out
-                else f"The container {container} receives an ordinary Ethernet frame. It never "
-                "sees any outer headers."
-            )
-            if not any(entry["outer"] for entry in hops):
-                action = f"sends the packet to {target}" if out else "receives the packet"
-                say = f"The container {container} {action}."
-            yield _step(station, hop, say, flow, lost=lost)
-            continue
-        if number and ends(hops[number - 1]) != ends(hop):
-            gate = {"owner": node, "node": node, "name": "NAT", "kind": "host"}
-            say = _rewriting(hops[number - 1], hop, names, virtual, is_reply=flow["is_reply"])
-            yield _step(gate, hop, say, flow)
-        if kind == "port":
+            yield _container_step(hop, flow, target, lost=lost)
+        elif kind == "port":
             yield from _port_steps(hop, flow, names, lost=lost)
-            continue
-        if kind == "local":
-            address = hop["headers"]["ip"]["dst" if out else "src"]
-            client = {
-                "owner": node,
-                "node": node,
-                "name": "client",
-                "kind": "client",
-                "address": address,
-            }
-            action = "receives the reply" if out else f"sends to {ends(hop)[2]}"
-            yield _step(
-                client,
-                hop,
-                f"A client on {node} itself {action}, as its connection tracking has recorded.",
-                flow,
-            )
-            continue
-        name = _NODES.get(kind, hop["interface"])
-        station = {"owner": node, "node": node, "name": name, "kind": kind}
-        if kind in ("cable", "bridge"):
-            here = [entry["kind"] if entry["place"] == hop["place"] else "" for entry in hops]
-            later, came_from_afar = here[number + 1 :], "vtep" in here[:number]
-            if bridged == node or ("bridge" in later and not came_from_afar and not lost):
-                continue  # emitted where the bridge forwards it
-            bridged = node
-            station["kind"] = "bridge"
-            if "bridge" in later or (kind == "bridge" and not out):
-                say = f"The destination is {node} itself, so the bridge delivers the frame locally."
-            elif "vtep" in later:
-                say = f"{target} is on another node, so the bridge forwards the frame to the VTEP."
-            elif number == len(hops) - 1 and not (out and kind == "cable"):
-                say = f"The frame reaches the bridge of {node}. No later interface captured it."
-            else:
-                say = f"The bridge forwards the frame to the veth interface of {target}."
-            if not number and out:
-                say = f"{node} itself sends the packet. {say}"
-        elif kind == "vtep":
-            say = (
-                f"The VTEP (VXLAN tunnel endpoint) looks up the MAC address of {target} in its "
-                "forwarding database, which gives the address of the remote node."
-                if out
-                else "Decapsulation: the VTEP has removed the outer headers. The inner frame is "
-                "unchanged."
-            )
+        elif kind == "local":
+            yield _local_client_step(hop, flow)
         elif kind == "seal":
-            before = hops[max(number - 1, 0)]
-            if not out and before["kind"] != "seal":
-                # Encryption happens inside the kernel, so no interface sees the plaintext packet.
-                origin = before["place"]["name"]
-                sender = {**station, "owner": origin, "node": origin, "name": "IPsec"}
-                say = f"{_encrypting(hop, 'by the kernel')} No capture can see this step."
-                yield _step(sender, hop, say, flow)
-            if hop["interface"] != _SEAL:
-                station["name"] = "IPsec"
-            say = (
-                _encrypting(hop, "by a process")
-                if out
-                else f"{node} has decrypted it and verified its integrity."
-            )
-        elif hop["outer"] is None:
-            say = f"The packet {'leaves' if out else 'reaches'} {node} as it is, in no tunnel."
-        else:
-            outer = hop["outer"]
-            say = (
-                f"Encapsulation: the VTEP has put the whole frame into a UDP packet for "
-                f"{outer['ip']['dst']}, port {outer['l4']['dst_port']}. "
-                f"VNI {outer['vni']} identifies the overlay network."
-                if out
-                else f"The underlay delivers the packet to {node}, using only the outer headers."
-            )
-        yield _step(station, hop, say, flow, lost=lost)
+            yield from _encryption_steps(before, hop, flow, lost=lost)
+        elif kind not in ("cable", "bridge"):
+            station = _station(node, "VTEP" if kind == "vtep" else hop["interface"], kind)
+            yield _step(station, hop, _tunnelling(hop, target), flow, lost=lost)
+        elif bridged != node and (say := _bridging(hops, number, target)):
+            bridged = node
+            yield _step(_station(node, "bridge", "bridge"), hop, say, flow, lost=lost)
+
+
+def _node_of(hop: JsonDict) -> str:
+    return str(hop["place"]["name"].partition("/")[0])
+
+
+def _station(node: str, name: str, kind: str) -> JsonDict:
+    return {"owner": node, "node": node, "name": name, "kind": kind}
+
+
+def _container_step(hop: JsonDict, flow: JsonDict, target: str, *, lost: bool) -> JsonDict:
+    node, _, name = hop["place"]["name"].partition("/")
+    container, out = short_name(name), hop["direction"] == "out"
+    address = hop["headers"]["ip"]["src" if out else "dst"]
+    station = _station(node, hop["interface"], "own") | {"owner": container, "address": address}
+    if not any(entry["outer"] for entry in flow["hops"]):
+        action = f"sends the packet to {target}" if out else "receives the packet"
+    elif out:
+        action = (
+            f"sends an ordinary Ethernet frame to {target}, as if both were on one local network"
+        )
+    else:
+        action = "receives an ordinary Ethernet frame. It never sees any outer headers"
+    return _step(station, hop, f"The container {container} {action}.", flow, lost=lost)
+
+
+def _local_client_step(hop: JsonDict, flow: JsonDict) -> JsonDict:
+    node, out = _node_of(hop), hop["direction"] == "out"
+    address = hop["headers"]["ip"]["dst" if out else "src"]
+    action = "receives the reply" if out else f"sends to {ends(hop)[2]}"
+    say = f"A client on {node} itself {action}, as its connection tracking has recorded."
+    return _step(_station(node, "client", "client") | {"address": address}, hop, say, flow)
+
+
+def _bridging(hops: Sequence[JsonDict], number: int, target: str) -> str:
+    """Describe what a node's bridge does at a hop; "" if a later hop shows where it forwards."""
+    hop = hops[number]
+    kind, node, out = hop["kind"], _node_of(hop), hop["direction"] == "out"
+    here = [entry["kind"] if entry["place"] == hop["place"] else "" for entry in hops]
+    earlier, later = here[:number], here[number + 1 :]
+    if "bridge" in later and "vtep" not in earlier:
+        return ""
+    if "bridge" in later or (kind == "bridge" and not out):
+        say = f"The destination is {node} itself, so the bridge delivers the frame locally."
+    elif "vtep" in later:
+        say = f"{target} is on another node, so the bridge forwards the frame to the VTEP."
+    elif not later and not (out and kind == "cable"):
+        say = f"The frame reaches the bridge of {node}. No later interface captured it."
+    else:
+        say = f"The bridge forwards the frame to the veth interface of {target}."
+    return f"{node} itself sends the packet. {say}" if out and not earlier else say
+
+
+def _tunnelling(hop: JsonDict, target: str) -> str:
+    """Describe a hop at a VTEP or on the underlay."""
+    node, outer, out = _node_of(hop), hop["outer"], hop["direction"] == "out"
+    if hop["kind"] == "vtep" and out:
+        return (
+            f"The VTEP (VXLAN tunnel endpoint) looks up the MAC address of {target} in its "
+            "forwarding database, which gives the address of the remote node."
+        )
+    if hop["kind"] == "vtep":
+        return (
+            "Decapsulation: the VTEP has removed the outer headers. The inner frame is unchanged."
+        )
+    if outer is None:
+        return f"The packet {'leaves' if out else 'reaches'} {node} as it is, in no tunnel."
+    if out:
+        return (
+            f"Encapsulation: the VTEP has put the whole frame into a UDP packet for "
+            f"{outer['ip']['dst']}, port {outer['l4']['dst_port']}. "
+            f"VNI {outer['vni']} identifies the overlay network."
+        )
+    return f"The underlay delivers the packet to {node}, using only the outer headers."
+
+
+def _encryption_steps(
+    before: JsonDict, hop: JsonDict, flow: JsonDict, *, lost: bool
+) -> Iterator[JsonDict]:
+    node = _node_of(hop)
+    station = _station(node, _SEAL if hop["interface"] == _SEAL else "IPsec", "seal")
+    if hop["direction"] == "out":
+        yield _step(station, hop, _encrypting(hop, "by a process"), flow, lost=lost)
+        return
+    if before["kind"] != "seal":
+        # Encryption happens inside the kernel, so no interface sees the plaintext packet.
+        say = f"{_encrypting(hop, 'by the kernel')} No capture can see this step."
+        yield _step(_station(before["place"]["name"], "IPsec", "seal"), hop, say, flow)
+    say = f"{node} has decrypted it and verified its integrity."
+    yield _step(station, hop, say, flow, lost=lost)
 
 
 def _port_steps(
@@ -329,7 +340,7 @@ def _port_steps(
     """Yield the steps at the client of the routing mesh and at the published port."""
     node, sides = hop["place"]["name"], [ends(hop)[:2], ends(hop)[2:]]
     (source, _), (address, number) = sides[::-1] if flow["is_reply"] else sides
-    port = {"owner": node, "node": node, "name": f"port {number}", "kind": "port"}
+    port = _station(node, f"port {number}", "port")
     if flow["is_reply"]:
         say = f"The reply leaves from {address}:{number}, as if {node} had served the request."
         if len(flow["hops"]) == 1 and "RST" in flow["tcp_flags"]:

@@ -31,53 +31,72 @@ def overlay_state(data: Mapping[str, Any], chosen: int | None = None) -> JsonDic
     by_id = {flow["id"]: flow for flow in flows}
     if chosen not in by_id:
         chosen = best_flow(flows, request)["id"] if flows else None
-    first = flows[0]["started_ns"] if flows else 0
     journey, tables = None, []
     tunnel_ends = data.get("tunnel_ends", ())
     if chosen is not None:
         flow, answer = exchange_of(flows, by_id[chosen])
         tables = _tables_of_kind(data["tables"], flow)
-        journey = packet_journey(flow, answer, names, tables) | topology(tables, names)
-        if not journey["is_on_overlay"] or any(table.get("is_custom") for table in tables):
-            for step in journey["steps"]:
-                step["code"] = []  # the swarm's code has not set this path up
-        source, _, destination, _ = ends(flow["hops"][0])
-        if not flow["is_reply"] and (path := path_between(tunnel_ends, source, destination)):
-            extend_to_tunnel(journey, path)
+        journey = _ip_journey(flow, answer, names, tables, tunnel_ends)
         journey["start"] = _opening_step(journey, is_reply=by_id[chosen]["is_reply"])
     elif journey := arp_journey(data["flows"], tunnel_ends):
         journey |= topology([table for table in data["tables"] if table.get("is_custom")], names)
     listed = flows[-_LISTED_MAX:]
-    skipped = data["flows"][0]["id"] if data["flows"] else 0
-    status = "recording" if data["running"] else f"ended: {data['why_ended']}"
     return {
         "id": data["id"],
         "target": data["target"],
         "title": _title(journey, target),
         "note": request.get("note", "") if journey else _unanswered_arp(data["flows"], names),
         "is_sent": bool(request),
-        "facts": [
-            f"{len(flows)} packet{'' if len(flows) == 1 else 's'}" if flows else "no IP packet",
-            *(["request sent by this view"] if request else ()),
-            *([status] if data["running"] or not request else ()),
-            *([f"{skipped} earlier packets are not shown"] if skipped else ()),
-            *([f"{data['dropped']} were dropped by the capture"] if data["dropped"] else ()),
-        ],
+        "facts": _facts(data, len(flows)),
         "running": data["running"],
-        "packets": [
-            {
-                "id": flow["id"],
-                "time": f"{(flow['started_ns'] - first) / 1e9:.6f}",
-                "summary": flow["payload"]["opening"] or flow["summary"],
-                "mark": "" if flow["arrived"] else "lost",
-            }
-            for flow in listed
-        ],
+        "packets": [_packet_row(flow, flows[0]["started_ns"]) for flow in listed],
         "more": len(flows) - len(listed),
         "chosen": chosen,
         "journey": journey,
         "tables": _tables(tables, journey, names),
         "error": "",
+    }
+
+
+def _ip_journey(
+    flow: JsonDict,
+    answer: JsonDict | None,
+    names: Mapping[str, str],
+    tables: Sequence[JsonDict],
+    tunnel_ends: Sequence[JsonDict],
+) -> JsonDict:
+    """Return a packet's journey with its nodes, and with the rest of a user's tunnel."""
+    journey = packet_journey(flow, answer, names, tables) | topology(tables, names)
+    if not journey["is_on_overlay"] or any(table.get("is_custom") for table in tables):
+        for step in journey["steps"]:
+            step["code"] = []  # the swarm's code has not set this path up
+    source, _, destination, _ = ends(flow["hops"][0])
+    if not flow["is_reply"] and (path := path_between(tunnel_ends, source, destination)):
+        extend_to_tunnel(journey, path)
+    return journey
+
+
+def _facts(data: Mapping[str, Any], count: int) -> list[str]:
+    facts = [f"{count} packet{'' if count == 1 else 's'}" if count else "no IP packet"]
+    if data.get("request"):
+        facts.append("request sent by this view")
+    if data["running"]:
+        facts.append("recording")
+    elif not data.get("request"):
+        facts.append(f"ended: {data['why_ended']}")
+    if data["flows"] and (skipped := data["flows"][0]["id"]):
+        facts.append(f"{skipped} earlier packets are not shown")
+    if data["dropped"]:
+        facts.append(f"{data['dropped']} were dropped by the capture")
+    return facts
+
+
+def _packet_row(flow: JsonDict, first_ns: int) -> JsonDict:
+    return {
+        "id": flow["id"],
+        "time": f"{(flow['started_ns'] - first_ns) / 1e9:.6f}",
+        "summary": flow["payload"]["opening"] or flow["summary"],
+        "mark": "" if flow["arrived"] else "lost",
     }
 
 

@@ -374,52 +374,59 @@ def _host(
 ) -> JsonDict:  # fmt: skip
     """Return the step of the host's rules and routing between two interfaces."""
     station = {"owner": "lab host", "group": "host", "name": "rules, routes", "kind": "host"}
-    changes = [] if after is None else [
-        change for change in after["changes"] if change["field"][:3] in ("ip.", "l4.")
-        and change["field"] != "ip.ttl"
-    ]  # fmt: skip
-    rules = [rule for rule in flow["rules"] if rule["kind"] == "rule"]
-    if flow["dropped_by"] is not None:
-        say = f"It stops here: {flow['why']}."
-    elif after is None and not flow["arrived"]:
-        say = f"It stops here: {flow['why'] or 'nothing more is seen of it'}."
-    elif after is None and flow.get("unobserved"):
-        say = "What happens to it here is unknown: no later interface captured it."
-    elif after is None:
-        say = "It is for the lab host itself."
-    elif changes:
-        sides = {"dst": "destination", "src": "source"}
-        causes = {sides[change["field"].partition(".")[2][:3]]: change["by"] for change in changes}
-        ordered_causes = [causes[end] for end in sides.values() if end in causes]
-        say = f"The host routes it and rewrites it: {'; '.join(ordered_causes)}."
-    else:
-        say = "The host looks up the route and forwards it."
-    step = _step(station, after if changes and after is not None else before, say, names)
-    if after is not None:  # MAC addresses and TTL change on egress
-        step["headers"] |= {
-            key: value
-            for key, value in _headers(before["headers"], names).items()
-            if key in ("mac", "ttl")
-        }
-    conntrack_rules = [
-        {"chain": "conntrack", "text": change["rule"], "verdict": "", "meaning": "remembered"}
-        for change in changes
-        if change["rule"] and "conntrack" in change["by"]
+    if after is None:
+        return _step(station, before, _ending(flow), names) | {"rules": _rules(flow, ())}
+    rewrites = [
+        change
+        for change in after["changes"]
+        if change["field"].startswith(("ip.", "l4.")) and change["field"] != "ip.ttl"
     ]
-    step["rules"] = [
+    say = _routing(rewrites) if flow["dropped_by"] is None else _ending(flow)
+    step = _step(station, after if rewrites else before, say, names)
+    arriving = _headers(before["headers"], names)
+    step["headers"] |= {"mac": arriving["mac"], "ttl": arriving["ttl"]}  # they change on egress
+    return step | {"rules": _rules(flow, rewrites)}
+
+
+def _ending(flow: Mapping[str, Any]) -> str:
+    """Describe what happens to a packet that is not seen to leave the host."""
+    if flow["dropped_by"] is not None:
+        return f"It stops here: {flow['why']}."
+    if not flow["arrived"]:
+        return f"It stops here: {flow['why'] or 'nothing more is seen of it'}."
+    if flow.get("unobserved"):
+        return "What happens to it here is unknown: no later interface captured it."
+    return "It is for the lab host itself."
+
+
+def _routing(rewrites: Sequence[JsonDict]) -> str:
+    if not rewrites:
+        return "The host looks up the route and forwards it."
+    # A field is named like ip.dst or l4.src_port.
+    causes = {change["field"].partition(".")[2][:3]: change["by"] for change in rewrites}
+    ordered = [causes[end] for end in ("dst", "src") if end in causes]
+    return f"The host routes it and rewrites it: {'; '.join(ordered)}."
+
+
+def _rules(flow: Mapping[str, Any], rewrites: Sequence[JsonDict]) -> list[JsonDict]:
+    """Return the firewall's rules that the packet matched, and those that conntrack remembers."""
+    rules = [
         {
             "chain": rule["chain"],
             "text": rule["rule"],
             "verdict": rule["verdict"],
             "meaning": rule["meaning"],
         }
-        for rule in rules
-    ] + [
-        entry
-        for number, entry in enumerate(conntrack_rules)
-        if entry not in conntrack_rules[:number]
+        for rule in flow["rules"]
+        if rule["kind"] == "rule"
     ]
-    return step
+    remembered = [
+        change["rule"] for change in rewrites if change["rule"] and "conntrack" in change["by"]
+    ]
+    return rules + [
+        {"chain": "conntrack", "text": text, "verdict": "", "meaning": "remembered"}
+        for text in dict.fromkeys(remembered)
+    ]
 
 
 def _way_back(steps: list[JsonDict], stations: Sequence[Mapping[str, Any]]) -> list[JsonDict]:
