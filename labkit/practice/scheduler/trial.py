@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from typing import Any
 
 from labkit.base.kubeapi.pods import is_active, node_of
@@ -25,7 +26,7 @@ class SchedulerTrial(SchedulerRun):
     ) -> None:
         super().__init__(cluster.api, program)
         self._cluster, self._scenario = cluster, scenario
-        self._races = list(scenario.races)
+        self._races = deque(scenario.races)
         self._replicas: dict[str, int] = {}
         """What the user has last asked of each PodSet."""
 
@@ -53,11 +54,13 @@ class SchedulerTrial(SchedulerRun):
         before = self.placement
         before.check_pod(key)
         _, namespace, name = key.split("/")
-        if self._is_next_race("bind"):
+        if self._next_race() == "bind":
+            self._races.popleft()
             rival = {"metadata": {"name": name}, "target": {"name": max(before.nodes)}}
             self.api.request("POST", collection_path("bindings", namespace), body=rival)
             self.observe(f"A second copy of the scheduler binds {name}.")
-        elif self._is_next_race("delete"):
+        elif self._next_race() == "delete":
+            self._races.popleft()
             send_write(self.api, Write(key, None))
             self.observe(f"A user deletes {name}.")
         response = super().bind(key, path, binding)
@@ -79,16 +82,16 @@ class SchedulerTrial(SchedulerRun):
             case {"status": {"replicas": int(reported)}} if write.key in self._replicas:
                 if not self._scenario.judges_only_pods:
                     self._check_status(write.key, reported)
-        if write.key in self._replicas and self._is_next_race("scale"):
+        if write.key in self._replicas and self._next_race() == "scale":
+            self._races.popleft()
             self._replicas[write.key] += 1
             replicas = self._replicas[write.key]
             send_write(self.api, Write(write.key, {"spec": {"replicas": replicas}}))
             self.record(f"A user scales {name} to {replicas}, after the controller has read it.")
         super().write(write)
 
-    def _is_next_race(self, race: str) -> bool:
-        """Return whether this race is due, and if so, count it as done."""
-        return self._races[:1] == [race] and bool(self._races.pop(0))
+    def _next_race(self) -> str:
+        return self._races[0] if self._races else ""
 
     def _pod_sets(self) -> dict[str, JsonDict]:
         return {key_of(RESOURCE, pod_set): pod_set for pod_set in self.objects(RESOURCE)}
