@@ -7,6 +7,7 @@ whose times are whole seconds; a change that happens while the view is open gets
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 from itertools import zip_longest
 
 from labkit.base.errors import NotFound
@@ -207,17 +208,29 @@ def _author(resource: str, event: WatchEvent, before: JsonDict | None) -> str:
     scalers = [entry["manager"] for entry in managers if entry.get("subresource") == "scale"]
     if scalers and before and before["spec"].get("replicas") != value["spec"].get("replicas"):
         return _SCALERS.get(scalers[-1], _SCALING_CLIENT)
-    # A manager's entry stays the same if it writes the same fields twice within a second.
     is_status = before is not None and before.get("status") != value.get("status")
-    entries = [entry for entry in managers if (entry.get("subresource") == "status") == is_status]
-    changed = [entry for entry in entries if entry not in (old_metadata.get("managedFields") or ())]
-    newest: JsonDict = max(changed or entries, key=lambda entry: entry.get("time", ""), default={})
-    manager: str = newest.get("manager") or _UNKNOWN
+    manager = _newest_manager(managers, old_metadata.get("managedFields") or (), is_status)
     if manager == "kubelet":
         return f"kubelet {node}"
-    if manager != _CONTROLLER_MANAGER:
-        return manager
-    owners = [ref for ref in metadata.get("ownerReferences") or () if ref.get("controller")]
+    return _controller_of(value, is_status) if manager == _CONTROLLER_MANAGER else manager
+
+
+def _newest_manager(
+    managers: Sequence[JsonDict], old_managers: Sequence[JsonDict], is_status: bool
+) -> str:
+    """Return the field manager that last wrote an object's status, or else the rest of it."""
+    entries = [entry for entry in managers if (entry.get("subresource") == "status") == is_status]
+    # A manager's entry stays the same if it writes the same fields twice within a second.
+    changed = [entry for entry in entries if entry not in old_managers]
+    newest: JsonDict = max(changed or entries, key=lambda entry: entry.get("time", ""), default={})
+    return newest.get("manager") or _UNKNOWN
+
+
+def _controller_of(value: JsonDict, is_status: bool) -> str:
+    """Return the controller that writes an object's status (its own) or the rest (its owner's)."""
+    owners = [
+        ref for ref in value["metadata"].get("ownerReferences") or () if ref.get("controller")
+    ]
     kind = owners[0]["kind"] if owners and not is_status else value.get("kind", "")
     return f"{kind.lower()}-controller"
 

@@ -14,6 +14,7 @@ from labkit.lessons.checks.report import MIME_TYPE
 from labkit.lessons.recording.cell_source import HEADING
 from labkit.records.course.notebook_file import Notebook
 
+_Outputs = Sequence[Mapping[str, Any]]
 _MAX_TEXT = 4000
 # What differs between any two runs: a pull's progress, and words with IDs, names, times and sizes.
 _NOISY_LINE = re.compile(
@@ -39,8 +40,7 @@ def first_difference(
     """
     saved_by_source, unrun = saved_outputs(notebook), unrun_sources(notebook)
     cells: list[CellDifference] = []
-    is_answer = [c.does_something and (c.solution or not c.grade_id) for c in notebook.cells]
-    first_answer = is_answer.index(True) + 1 if any(is_answer) else 0
+    first_answer = _first_answer(notebook)
     for number, outputs in replayed:
         source = notebook.cells[number - 1].source
         if not saved_by_source.get(source) or source.startswith(("%handin", "%rehearse")):
@@ -48,25 +48,16 @@ def first_difference(
         saved = saved_by_source[source].pop(0)
         if source in unrun and not source.startswith(HEADING):
             continue
-        if any(isinstance(o.get("data"), dict) and MIME_TYPE in o["data"] for o in outputs):
+        if _has_data(outputs, MIME_TYPE):
             continue
-        saved_text, replay_text = _text(saved), _text(outputs)
-        is_failure = _has_failed(outputs) and not _has_failed(saved)
-        # A view is saved as the student last saw it.
-        has_view = any(
-            isinstance(o.get("data"), dict) and "image/svg+xml" in o["data"] for o in saved
-        )
-        is_comparable = number >= first_answer and not has_view and _TRUNCATED not in replay_text
-        if source.startswith(HEADING) and not saved:  # it never ran as a cell
-            is_comparable = False
-            is_failure = is_failure and "exit code" not in source.partition("\n")[0]
-        if is_failure or (is_comparable and not _is_alike(saved_text, replay_text)):
+        is_failure = _fails_only_in_replay(source, saved, outputs)
+        if is_failure or (number >= first_answer and _has_other_output(source, saved, outputs)):
             cells.append(
                 {
                     "cell": number,
                     "source": source[:_MAX_TEXT],
-                    "saved": saved_text,
-                    "replay": replay_text,
+                    "saved": _text(saved),
+                    "replay": _text(outputs),
                     "is_failure": is_failure,
                 }
             )
@@ -76,7 +67,34 @@ def first_difference(
     return {"cells": [cells[0], first_failure]}
 
 
-def _text(outputs: Sequence[Mapping[str, Any]]) -> str:
+def _first_answer(notebook: Notebook) -> int:
+    """Return the number of the first cell with the student's own work, or 0."""
+    for number, cell in enumerate(notebook.cells, 1):
+        if cell.does_something and (cell.solution or not cell.grade_id):
+            return number
+    return 0
+
+
+def _fails_only_in_replay(source: str, saved: _Outputs, replay: _Outputs) -> bool:
+    if source.startswith(HEADING) and not saved:  # it ran in a terminal, as its heading records
+        return _has_failed(replay) and "exit code" not in source.partition("\n")[0]
+    return _has_failed(replay) and not _has_failed(saved)
+
+
+def _has_other_output(source: str, saved: _Outputs, replay: _Outputs) -> bool:
+    if source.startswith(HEADING) and not saved:  # it never ran as a cell
+        return False
+    # A view is saved as the student last saw it.
+    if _has_data(saved, "image/svg+xml") or _TRUNCATED in _text(replay):
+        return False
+    return not _is_alike(_text(saved), _text(replay))
+
+
+def _has_data(outputs: _Outputs, mime_type: str) -> bool:
+    return any(isinstance(o.get("data"), dict) and mime_type in o["data"] for o in outputs)
+
+
+def _text(outputs: _Outputs) -> str:
     errors = [f"{o.get('ename')}: {o.get('evalue')}" for o in outputs if "ename" in o]
     return "\n".join([output_text(outputs).strip(), *errors]).strip()[-_MAX_TEXT:]
 
@@ -103,5 +121,5 @@ def _essence(text: str, ignored: Collection[str] = ()) -> list[list[str]]:
     return sorted(rows)
 
 
-def _has_failed(outputs: Sequence[Mapping[str, Any]]) -> bool:
+def _has_failed(outputs: _Outputs) -> bool:
     return any("ename" in output for output in outputs) or bool(_FAILURE.search(_text(outputs)))

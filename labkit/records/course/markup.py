@@ -84,7 +84,27 @@ def read_marks(document: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _read_cell(source: str, marks: dict[str, Any]) -> None:
-    code, block, gaps = without_marks(source), _BLOCK_GAP.search(source), []
+    code, gaps = without_marks(source), _read_lines(source, marks)
+    patterns = marks.get("actions", ())
+    for index in set(range(len(patterns))) - action_lines(patterns, code).keys():
+        raise ValueError(f"the action {patterns[index]!r} matches no command of the cell")
+    if len(gaps) > 1:
+        raise ValueError("a cell can have only one gap")
+    for text in gaps:
+        if code.count(text) != 1:
+            raise ValueError(f"the gap {text!r} is in the cell {code.count(text)} times, not once")
+        marks["gap"] = {"text": text}
+    if code.startswith("%%ask"):
+        ticked = [choice.strip() for tick, choice in _CHECKBOX.findall(source) if tick != " "]
+        if len(ticked) > 1:
+            raise ValueError("only one choice can have [x]")
+        if ticked:
+            marks["expected"] = ticked[0]
+
+
+def _read_lines(source: str, marks: dict[str, Any]) -> list[str]:
+    """Add the lines with `#|` to `marks`, except for the gaps, whose texts are returned."""
+    block, gaps = _BLOCK_GAP.search(source), []
     for line in _MARK.findall(source):
         key, _, value = line.partition(":")
         words = value.split()
@@ -115,21 +135,7 @@ def _read_cell(source: str, marks: dict[str, Any]) -> None:
                 marks.setdefault("names", {}).setdefault(words[0], []).extend(words[1:])
             case _:
                 raise ValueError(f"cannot read the mark `#| {line}`")
-    patterns = marks.get("actions", ())
-    for index in set(range(len(patterns))) - action_lines(patterns, code).keys():
-        raise ValueError(f"the action {patterns[index]!r} matches no command of the cell")
-    if len(gaps) > 1:
-        raise ValueError("a cell can have only one gap")
-    for text in gaps:
-        if code.count(text) != 1:
-            raise ValueError(f"the gap {text!r} is in the cell {code.count(text)} times, not once")
-        marks["gap"] = {"text": text}
-    if code.startswith("%%ask"):
-        ticked = [choice.strip() for tick, choice in _CHECKBOX.findall(source) if tick != " "]
-        if len(ticked) > 1:
-            raise ValueError("only one choice can have [x]")
-        if ticked:
-            marks["expected"] = ticked[0]
+    return gaps
 
 
 def is_work(source: str) -> bool:
