@@ -102,8 +102,8 @@ def _inspect_in_own_kernel(pid: int | str) -> dict[str, Any] | None:
     Return None for a process of this machine: the lab uses the machine's kernel, or the process is
     the caller or its child.
     """
-    socket = LabPaths.from_environment().lab_socket
-    if pid == "self" or int(pid) == os.getpid() or not socket.exists():
+    paths = LabPaths.from_environment()
+    if pid == "self" or int(pid) == os.getpid() or not paths.lab_socket.exists():
         return None
     try:
         parent = Path(f"/proc/{int(pid)}/stat").read_text().rpartition(")")[2].split()[1]
@@ -113,8 +113,9 @@ def _inspect_in_own_kernel(pid: int | str) -> dict[str, Any] | None:
         return None
     from labkit.client import LabClient
     from labkit.client.errors import ConnectFailed
+    from labkit.client.selection import Selection
 
-    client = LabClient(f"unix://{socket}")
+    client = LabClient(Selection(paths))
     try:
         if client.json("GET", "/v1/status").get("kernel") != "own":
             return None

@@ -14,6 +14,7 @@ import sys
 from collections.abc import Callable, Sequence
 
 from labkit.base.errors import LabkitError
+from labkit.base.lab.paths import LabPaths
 from labkit.cli.subcommands import ENTRIES, load_handler
 from labkit.records.exam_journal import refuse_during_exam, running_exam
 
@@ -59,13 +60,17 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 def _run(name: str, args: list[str]) -> int:
     run, first_args = load_handler("labkit", COMMANDS[name][1])
+    paths = LabPaths.from_environment()
     # Outside an exam, starting an incident again records itself.
-    if name in _RECORDED or ([name, *args[:1]] == ["drill", "incident"] and running_exam()):
+    if name in _RECORDED or ([name, *args[:1]] == ["drill", "incident"] and running_exam(paths)):
         from labkit.cli.terminal.recorded import run_recorded
+        from labkit.client.selection import Selection
 
-        return run_recorded([name, *args], lambda: run([*first_args, *args]))
+        return run_recorded(
+            [name, *args], lambda: run([*first_args, *args]), Selection.from_environment()
+        )
     if name in ("drill", "review", "project", "handin", "rehearse"):
-        refuse_during_exam(f"labkit {name}")
+        refuse_during_exam(f"labkit {name}", paths)
     return run([*first_args, *args])
 
 
@@ -73,12 +78,17 @@ def run_installed(program: str, argv: Sequence[str]) -> int:
     """Run `docker …`, `kubectl …` or `helm …` with the installed `program`, and record it."""
     from labkit.cli.terminal.installed_client import needs_own_client, run_client
     from labkit.cli.terminal.recorded import run_recorded
+    from labkit.client.selection import Selection
+
+    selection = Selection.from_environment()
 
     def run() -> int:
-        if needs_own_client(program, argv):
+        if needs_own_client(program, argv, selection):
             os.environ.pop("DOCKER_BUILDKIT", None)  # `labkit env` set it for the real client
             return main(argv)
-        return run_recorded(argv, lambda: run_client(program, argv), is_installed=True)
+        return run_recorded(
+            argv, lambda: run_client(program, argv, selection), selection, is_installed=True
+        )
 
     return _reporting_errors(run)
 

@@ -11,6 +11,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.cli import COMMANDS
 from labkit.cli.subcommands import HIDDEN
 from labkit.client import Client
+from labkit.client.selection import Selection
 from labkit.commands.grammar.completion import Completion, propose
 from labkit.commands.grammar.dispatch import CommandLineError, parse_command_line
 from labkit.commands.grammar.tree import Command, Tree
@@ -106,57 +107,64 @@ def next_words(line: str) -> list[Completion]:
     if words in ([], ["help"]):
         names = ((name, text) for name, (text, _) in COMMANDS.items() if name not in HIDDEN)
         return [
-            Completion(name, "command", text) for name, text in names if _has_prefix(name, current)
+            Completion(name, "command", text) for name, text in names if name.startswith(current)
         ]
     try:
-        return _complete_subcommand(words[0], words[1:], current)
+        return _complete_subcommand(words[0], words[1:], current, Selection.from_environment())
     except (LabkitError, OSError, ValueError):
         return []
 
 
-def _has_prefix(word: str, current: str) -> bool:
-    return word.startswith(current)
-
-
-def _complete_subcommand(name: str, words: Sequence[str], current: str) -> list[Completion]:
+def _complete_subcommand(
+    name: str, words: Sequence[str], current: str, selection: Selection
+) -> list[Completion]:
     if name in ("docker", "compose"):
         from labkit.commands.docker_cli import complete as complete_docker
 
         words = words if name == "docker" else ["compose", *words]
-        return complete_docker(words, current, client=Client.from_environment())
+        return complete_docker(words, current, client=Client.selected(selection))
     if name == "kubectl":
         from labkit.commands.kubectl.completion import complete as complete_kubectl
 
-        return complete_kubectl(words, current, paths=LabPaths.from_environment())
+        return complete_kubectl(words, current, selection=selection, paths=selection.paths)
     if name == "swarm":
         from labkit.commands.swarm.forwarding import complete as complete_swarm
 
-        return complete_swarm(words, current)
-    if name == "view" and not words:
-        from labkit.views import VIEWS
-
-        views = ((view, entry.summary) for view, entry in VIEWS.items())
-        return [
-            Completion(view, "view", text) for view, text in views if _has_prefix(view, current)
-        ]
-    if name == "source" and not words and not current.startswith("-"):
-        from labkit.views.source.steps import STEPS
-
-        steps = (step for step in STEPS.values() if _has_prefix(step.name, current))
-        return [Completion(step.name, "step", step.summary) for step in steps]
-    if name == "env" and not words and not current.startswith("-"):
-        from labkit.client.lab_selection import existing_labs
-
-        return [Completion(lab, "lab") for lab in existing_labs() if _has_prefix(lab, current)]
-    if name == "completion" and not words:
-        return [Completion(shell, "shell") for shell in _SHELLS if _has_prefix(shell, current)]
-    if name not in COMMANDS:
-        return []
-    module = _TABLES.get(name) or COMMANDS[name][1].partition(":")[0]
-    table = getattr(import_module(f"labkit.{module}"), "TABLE", None)
+        return complete_swarm(words, current, selection)
+    if not words and (operands := _first_operands(name, current, selection.paths)) is not None:
+        return [operand for operand in operands if operand.text.startswith(current)]
+    table = _table_of(name)
     if table is None:
         return []
-    if isinstance(table, Command):
-        table = Tree("labkit", "", (replace(table, path=name),), ())
     words = [name, *words] if name in table.index else words
-    return propose(table, words, current, Client.from_environment(), _VALUES)
+    return propose(table, words, current, Client.selected(selection), _VALUES)
+
+
+def _first_operands(name: str, current: str, paths: LabPaths) -> list[Completion] | None:
+    """Return the choices for a subcommand's first word, or None if its table has them."""
+    is_flag = current.startswith("-")
+    if name == "view":
+        from labkit.views import VIEWS
+
+        return [Completion(view, "view", entry.summary) for view, entry in VIEWS.items()]
+    if name == "source" and not is_flag:
+        from labkit.views.source.steps import STEPS
+
+        return [Completion(step.name, "step", step.summary) for step in STEPS.values()]
+    if name == "env" and not is_flag:
+        from labkit.client.lab_selection import existing_labs
+
+        return [Completion(lab, "lab") for lab in existing_labs(paths)]
+    if name == "completion":
+        return [Completion(shell, "shell") for shell in _SHELLS]
+    return None
+
+
+def _table_of(name: str) -> Tree | None:
+    if name not in COMMANDS:
+        return None
+    module = _TABLES.get(name) or COMMANDS[name][1].partition(":")[0]
+    table: Tree | Command | None = getattr(import_module(f"labkit.{module}"), "TABLE", None)
+    if isinstance(table, Command):
+        return Tree("labkit", "", (replace(table, path=name),), ())
+    return table

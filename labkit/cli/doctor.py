@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 
-from labkit.base.lab.paths import LabPaths
 from labkit.cli.subcommands import MACHINE_TEST, load_handler
 from labkit.client import LabClient
+from labkit.client.selection import Selection
 from labkit.commands.grammar.dispatch import CommandLineError, dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.terminal import TerminalSurface
@@ -39,7 +39,14 @@ TABLE = Tree(
 
 def main(words: Sequence[str]) -> int:
     """Run `labkit WORDS`. Raises LabkitError."""
-    return dispatch(TABLE, words, LabClient(), TerminalSurface(), package=__package__, misuse=2)
+    return dispatch(
+        TABLE,
+        words,
+        LabClient(Selection.from_environment()),
+        TerminalSurface(),
+        package=__package__,
+        misuse=2,
+    )
 
 
 def doctor(call: Call) -> int:
@@ -52,7 +59,7 @@ def doctor(call: Call) -> int:
     if call.args or call.flags["output"]:
         argument = repr(call.args[0]) if call.args else "--output"
         raise CommandLineError(f"{argument} needs --course", hint="labkit doctor --help", code=2)
-    findings = diagnose(LabPaths.from_environment())
+    findings = diagnose(call.selection.paths)
     if call.flags["json"]:
         call.surface.out(json.dumps(findings, indent=2) + "\n")
     else:

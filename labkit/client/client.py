@@ -101,7 +101,7 @@ class Client(EngineApi):
 
     def _note(self, method: str, path: str, query: _Query, body: Any) -> None:
         if method not in _READS and self.selection.actor is None:
-            note_engine_request(self.address, method, path, query, body)
+            note_engine_request(self.address, method, path, query, body, self.selection)
 
     def _guarded(
         self,
@@ -148,6 +148,6 @@ class LabClient(LabApi, Client):
     ) -> Response:
         from labkit.client.ownership.lab_guard import LabGuard
 
-        return LabGuard(actor).request(
+        return LabGuard(actor, self.selection).request(
             method, path, body or {}, partial(send, query=query, json=body)
         )

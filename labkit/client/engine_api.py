@@ -105,6 +105,14 @@ class EngineApi:
         client._selection = None
         return client
 
+    def with_selection(self, selection: Selection) -> Self:
+        """Return a client with the same connections, for a selection of the same engine."""
+        from copy import copy
+
+        client = copy(self)
+        client._selection = selection
+        return client
+
     # -- connections ---------------------------------------------------------------------
 
     def _new_connection(

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from labkit.base.errors import CommandError
 from labkit.base.files.shapes import shape_error
 from labkit.base.output.sanitize import for_terminal
+from labkit.base.variables import ENVIRONMENT
 
 if TYPE_CHECKING:
     import subprocess
@@ -60,7 +61,7 @@ class ExecPlugin:
     def credential(self) -> Credential:
         """Return the cached credential, or run the plugin for a new one. Raises CommandError."""
         # Plugins choose the identity by variables such as AWS_PROFILE, which a cell may change.
-        key = self, hash(frozenset(os.environ.items()))
+        key = self, hash(frozenset(ENVIRONMENT.items()))
         with _lock:
             cached = _cache.get(key)
             if cached is None or cached.expires_at - _EXPIRY_MARGIN_S < time.time():
@@ -99,7 +100,7 @@ class ExecPlugin:
         try:
             with subprocess.Popen(
                 [self.command, *self.args],
-                env={**os.environ, **dict(self.env), "KUBERNETES_EXEC_INFO": json.dumps(info)},
+                env={**ENVIRONMENT, **dict(self.env), "KUBERNETES_EXEC_INFO": json.dumps(info)},
                 stdin=None if is_interactive else subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=None if os.isatty(2) and is_interactive else subprocess.PIPE,

@@ -34,6 +34,10 @@ class KubeClient(KubeApi):
     def selection(self) -> Selection:
         return self._selection or Selection.from_environment()
 
+    @selection.setter
+    def selection(self, selection: Selection) -> None:
+        self._selection = selection
+
     def request(
         self,
         method: str,
@@ -50,15 +54,15 @@ class KubeClient(KubeApi):
         if actor is None:
             response = send()
             if method != "GET":
-                note_kube_request(method, path, query, body)
+                note_kube_request(method, path, query, body, self.selection)
             return response
         from labkit.client.ownership.kube_guard import KubeGuard
 
-        return KubeGuard(self, actor).request(method, path, query or {}, send)
+        return KubeGuard(self, actor, self.selection).request(method, path, query or {}, send)
 
     def socket(self, path: str, query: Query, protocols: tuple[str, ...]) -> WebSocket:
         """Open a WebSocket to a path. Raises KubeError."""
         connection = super().socket(path, query, protocols)
         if path.endswith("/exec") and self.selection.actor is None:
-            note_kube_request("POST", path, query, None)
+            note_kube_request("POST", path, query, None, self.selection)
         return connection

@@ -323,6 +323,16 @@ def _is_other_half(setting: str, credentials: Mapping[str, Any]) -> bool:
     return halves - credentials.keys() == {setting.removesuffix("-data")}
 
 
+def _basic_auth(user: Mapping[str, Any]) -> str:
+    login = f"{user.get('username') or ''}:{user.get('password') or ''}"
+    return "" if login == ":" else base64.b64encode(login.encode(errors="replace")).decode()
+
+
+def _token_file(merged: MergedConfig, user: str) -> str:
+    name = merged.entry("users", user).get("tokenFile")
+    return str(merged.origins["users", user].parent.absolute() / name) if name else ""
+
+
 def _resolve_context(
     merged: MergedConfig, name: str, user_override: str, overrides: Mapping[str, Any]
 ) -> KubeContext:
@@ -340,53 +350,59 @@ def _resolve_context(
         raise CommandError(f'error: auth info "{user}" does not exist')
     if overrides.keys() - {"cluster", *_IMPERSONATION_SHAPE}:
         _apply_overrides(merged, cluster_name, user, overrides)
+    _check_settings(merged, cluster_name, user)
     cluster, credentials = merged.entry("clusters", cluster_name), merged.entry("users", user)
-    if refusal := _refusal(credentials, cluster):
-        reason, hint = refusal
-        raise CommandError(
-            f"error: user {user} of {merged.origins['users', user]} {reason}", hint=hint
-        )
-    has_authority = cluster.get("certificate-authority") or cluster.get(
-        "certificate-authority-data"
-    )
-    if has_authority and cluster.get("insecure-skip-tls-verify"):
-        raise CommandError(
-            "error: specifying a root certificates file with the insecure flag is not allowed",
-            hint=f'remove insecure-skip-tls-verify or the authority from cluster "{cluster_name}"',
-        )
-    login = f"{credentials.get('username') or ''}:{credentials.get('password') or ''}"
-    token_file = credentials.get("tokenFile")
     resolved = KubeContext(
-        _server_url(cluster, cluster_name),
-        context.get("namespace") or "default",
-        merged.read_pem("clusters", cluster_name, "certificate-authority"),
-        merged.read_pem("users", user, "client-certificate"),
-        merged.read_pem("users", user, "client-key"),
-        _bearer_token(merged, user),
-        not cluster.get("insecure-skip-tls-verify", False),
-        name,
-        cluster.get("tls-server-name") or "",
-        _proxy_url(cluster, cluster_name),
+        server=_server_url(cluster, cluster_name),
+        namespace=context.get("namespace") or "default",
+        authority=merged.read_pem("clusters", cluster_name, "certificate-authority"),
+        certificate=merged.read_pem("users", user, "client-certificate"),
+        key=merged.read_pem("users", user, "client-key"),
+        token=_bearer_token(merged, user),
+        verify=not cluster.get("insecure-skip-tls-verify", False),
+        name=name,
+        tls_server_name=cluster.get("tls-server-name") or "",
+        proxy_url=_proxy_url(cluster, cluster_name),
         impersonation=_impersonation_headers({**credentials, **overrides}),
-        basic_auth=""
-        if login == ":"
-        else base64.b64encode(login.encode(errors="replace")).decode(),
-        token_file=str(merged.origins["users", user].parent.absolute() / token_file)
-        if token_file
-        else "",
+        basic_auth=_basic_auth(credentials),
+        token_file=_token_file(merged, user),
     )
     if resolved.key and not resolved.certificate:
         raise CommandError(
             f'error: user "{user}" has a client-key but no client-certificate',
             hint="add the certificate, or remove the key",
         )
-    # As in client-go, static credentials take precedence over a plugin.
-    if not credentials.get("exec") or resolved.token or resolved.certificate or login != ":":
-        return resolved
-    from dataclasses import replace
+    return _with_plugin(resolved, merged, cluster_name, user)
 
-    directory = merged.origins["users", user].parent
-    return replace(resolved, plugin=_exec_plugin(credentials["exec"], directory, cluster, resolved))
+
+def _check_settings(merged: MergedConfig, cluster_name: str, user: str) -> None:
+    """Raise CommandError for settings of a cluster and a user that cannot all take effect."""
+    cluster = merged.entry("clusters", cluster_name)
+    if refusal := _refusal(merged.entry("users", user), cluster):
+        reason, hint = refusal
+        raise CommandError(
+            f"error: user {user} of {merged.origins['users', user]} {reason}", hint=hint
+        )
+    authority = cluster.get("certificate-authority") or cluster.get("certificate-authority-data")
+    if authority and cluster.get("insecure-skip-tls-verify"):
+        raise CommandError(
+            "error: specifying a root certificates file with the insecure flag is not allowed",
+            hint=f'remove insecure-skip-tls-verify or the authority from cluster "{cluster_name}"',
+        )
+
+
+def _with_plugin(
+    context: KubeContext, merged: MergedConfig, cluster_name: str, user: str
+) -> KubeContext:
+    """Add the user's credential plugin. As in client-go, static credentials take precedence."""
+    settings = merged.entry("users", user).get("exec")
+    if not settings or context.token or context.certificate or context.basic_auth:
+        return context
+    directory, cluster = (
+        merged.origins["users", user].parent,
+        merged.entry("clusters", cluster_name),
+    )
+    return replace(context, plugin=_exec_plugin(settings, directory, cluster, context))
 
 
 def _refusal(user: Mapping[str, Any], cluster: Mapping[str, Any]) -> tuple[str, str] | None:

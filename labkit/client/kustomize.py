@@ -25,6 +25,7 @@ from typing import IO, Any
 from labkit.base.errors import CommandError, Unavailable
 from labkit.base.kubeapi.programs import program_search_path, tools_directory
 from labkit.base.lab.paths import LabPaths
+from labkit.base.variables import ENVIRONMENT
 from labkit.records.grader_mode import is_grading
 
 REQUIREMENT = (
@@ -83,7 +84,12 @@ def _has_kustomize(program: str, _modified_ns: int) -> bool:
 def _environment() -> dict[str, str]:
     # Kustomize needs no cluster, and a kuberc file could turn on plugins. Without a server that it
     # cannot reach, the kubectl of Google's SDK would ask localhost:8080 for its version.
-    return {**os.environ, "KUBECONFIG": os.devnull, "KUBERC": "off", "KUBERNETES_MASTER": "unix://"}
+    return {
+        **ENVIRONMENT,
+        "KUBECONFIG": os.devnull,
+        "KUBERC": "off",
+        "KUBERNETES_MASTER": "unix://",
+    }
 
 
 def _messages(stderr: bytes) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 from collections.abc import Mapping
 from contextlib import suppress
@@ -12,7 +11,8 @@ from typing import Any
 
 from labkit.base.files.stored_file import replace_file
 from labkit.base.lab.paths import LabPaths
-from labkit.client.inherited import VARIABLES
+from labkit.base.variables import ENVIRONMENT
+from labkit.client.selection import VARIABLES
 
 FILE = "shell-variables.json"
 """One line in the lab's home, which an open shell compares before each command."""
@@ -33,15 +33,16 @@ def record_variables(lab_home: Path, variables: Mapping[str, str]) -> None:
 
 def values_on_leaving() -> dict[str, str | None]:
     """Return what the calling shell had before a lesson's variables, with None for unset ones."""
-    if _REPLACED not in os.environ:
+    if _REPLACED not in ENVIRONMENT:
         return {}
-    return {**_parse(os.environ[_REPLACED]), _REPLACED: None}
+    return {**_parse(ENVIRONMENT[_REPLACED]), _REPLACED: None}
 
 
-def values_on_entering() -> dict[str, str | None]:
+def values_on_entering(paths: LabPaths | None = None) -> dict[str, str | None]:
     """Return the selected lab's variables, with the record of what they replace."""
-    variables = recorded_variables(LabPaths.from_environment().home)
-    before = {**os.environ, **values_on_leaving(), _CONTEXT: None}  # `inherited` keeps that one
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    variables = recorded_variables(paths.home)
+    before = {**ENVIRONMENT, **values_on_leaving(), _CONTEXT: None}  # `inherited` keeps that one
     replaced = {name: before.get(name) for name in variables}
     return {**variables, _REPLACED: json.dumps(replaced)} if variables else {}
 

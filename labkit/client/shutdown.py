@@ -18,6 +18,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.base.lab.start_options import START_OPTIONS
 from labkit.base.polling import wait_until
 from labkit.client.client import LabClient
+from labkit.client.selection import Selection
 from labkit.client.spawn import daemon_environment, ensure_daemon, is_daemon_running
 from labkit.client.upgrade_scripts import retire_scripts
 from labkit.client.version_skew import VersionSkew
@@ -69,7 +70,7 @@ def _stop_without_daemon(paths: LabPaths) -> None:
 def shut_down_daemon(paths: LabPaths, *, remove_data: bool = False) -> None:
     """Stop a lab that responds, and keep the options it was started with. Raises LabkitError."""
     pid = _daemon_pid(paths)
-    client = LabClient(f"unix://{paths.lab_socket}")
+    client = LabClient(Selection(paths))
     try:
         client.json(
             "POST", "/v1/shutdown", body={"stop_containers": True, "remove_data": remove_data}

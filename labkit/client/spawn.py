@@ -9,7 +9,7 @@ import socket
 import sys
 import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -18,6 +18,7 @@ from labkit.base.files.disk_space import WAY_OUT, adjust_reserve, full_disk_mess
 from labkit.base.files.stored_file import lock_file
 from labkit.base.lab.lab_state import COPYING, REFUSAL
 from labkit.base.lab.paths import LabPaths
+from labkit.base.variables import ENVIRONMENT
 from labkit.client.engine_api import EngineApi
 from labkit.client.selection import Selection
 from labkit.client.version_skew import find_version_skew
@@ -61,11 +62,15 @@ def has_daemon_died(paths: LabPaths) -> bool:
 
 
 def ensure_daemon(
-    paths: LabPaths | None = None, wait_s: float = 90.0, options: Sequence[str] = ()
+    paths: LabPaths | None = None,
+    wait_s: float = 90.0,
+    options: Sequence[str] = (),
+    settings: Mapping[str, str] | None = None,
 ) -> LabPaths:
     """Start the lab's daemon unless it is running, and wait until it responds.
 
-    `options` are arguments of `python -m labkit.daemon`; they are ignored if it is already running.
+    `options` are arguments of `python -m labkit.daemon`, and `settings` are further variables for
+    it; both are ignored if it is already running.
     Concurrent callers start only one daemon. Raises Unavailable, with the last lines of the
     daemon's log, as soon as it exits during startup or if it has not responded after `wait_s`
     seconds. The default is long because imports are a hundred times slower on an emulated CPU, and
@@ -82,14 +87,16 @@ def ensure_daemon(
     if was_running and not find_version_skew(paths):
         return paths
     if not was_running:
-        _start_daemon(paths, wait_s, options)
+        _start_daemon(paths, wait_s, options, settings or {})
     # Also after a start: the daemon that responds may be one that was too busy for the first ping.
     if skew := find_version_skew(paths):
         raise skew
     return paths
 
 
-def _start_daemon(paths: LabPaths, wait_s: float, options: Sequence[str]) -> None:
+def _start_daemon(
+    paths: LabPaths, wait_s: float, options: Sequence[str], settings: Mapping[str, str]
+) -> None:
     paths.prepare()
     if not is_grading():
         adjust_reserve(paths.own.home)
@@ -100,7 +107,7 @@ def _start_daemon(paths: LabPaths, wait_s: float, options: Sequence[str]) -> Non
         if not _read_copy_notice(paths)[1]:
             (paths.run / COPYING).unlink(missing_ok=True)  # an earlier daemon's
         (paths.run / REFUSAL).unlink(missing_ok=True)
-        daemon = _spawn(paths, options)
+        daemon = _spawn(paths, options, settings)
         exited = threading.Event()
         # Reap in a thread, so a daemon that exits before this process leaves no zombie.
         threading.Thread(
@@ -171,7 +178,7 @@ def run_module(paths: LabPaths, module: str, *args: str) -> str:
 def daemon_environment(paths: LabPaths) -> dict[str, str]:
     """Return the environment in which a Python process finds this lab and this labkit."""
     environment = {
-        **os.environ,
+        **ENVIRONMENT,
         "LABKIT_HOME": str(paths.home),
         "LABKIT_RUN": str(paths.run),
     }
@@ -182,7 +189,9 @@ def daemon_environment(paths: LabPaths) -> dict[str, str]:
     return environment
 
 
-def _spawn(paths: LabPaths, options: Sequence[str]) -> subprocess.Popen[bytes]:
+def _spawn(
+    paths: LabPaths, options: Sequence[str], settings: Mapping[str, str]
+) -> subprocess.Popen[bytes]:
     """Start `python -m labkit.daemon` in a session of its own.
 
     Not with os.posix_spawn: conda-forge's Python lacks its `setsid`.
@@ -197,7 +206,7 @@ def _spawn(paths: LabPaths, options: Sequence[str]) -> subprocess.Popen[bytes]:
             return subprocess.Popen(
                 # -P: ignore a labkit directory or a json.py next to the notebook.
                 [sys.executable, "-P", "-m", "labkit.daemon", *options],
-                env=daemon_environment(paths),
+                env={**daemon_environment(paths), **settings},
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,

@@ -129,7 +129,11 @@ def find_parts(paths: LabPaths, names: list[str]) -> list[Part]:
                 f"cannot reset {name!r}: there is no such lab", hint=f"one of: {', '.join(parts)}"
             )
     for lab in all_labs(paths):
-        if lab.name in names and lab.owner.startswith("exam:") and lab.directory == running_exam():
+        if (
+            lab.name in names
+            and lab.owner.startswith("exam:")
+            and lab.directory == running_exam(paths)
+        ):
             raise Conflict(
                 f"cannot reset {lab.name}: its exam is running", hint="reset another lesson's lab"
             )
@@ -189,7 +193,7 @@ def _trash_directories(own: LabPaths) -> list[TrashDirectory]:
     volumes = [volume_trash_path(paths) for paths in (own, *(lab.paths for lab in labs))]
     return [
         LabTrash(own),
-        FileTrash(None),
+        FileTrash(None, own),
         *map(FileTrash, sorted(copies)),
         *(TrashDirectory(path, remove_tree) for path in volumes),
     ]
@@ -223,11 +227,12 @@ def _unused(store: Path) -> Iterator[None]:
 
 
 @contextmanager
-def shrinking_grader_store() -> Iterator[None]:
+def shrinking_grader_store(paths: LabPaths | None = None) -> Iterator[None]:
     """Drop the grader's copies of images after the block, unless another grader uses them."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     try:
         yield
     finally:
-        paths = LabPaths.from_environment()
+        paths = paths
         with suppress(LabkitError, OSError), _unused(grader_store(paths)):  # it only costs space
             run_action(paths, "shrink-grader")

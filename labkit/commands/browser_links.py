@@ -18,11 +18,12 @@ _PORTS_MAX = 5
 """A published range must not take all spare ports."""
 
 
-def link_urls(surface: Surface, urls: Iterable[str]) -> None:
+def link_urls(surface: Surface, urls: Iterable[str], paths: LabPaths | None = None) -> None:
     """Add a note for each loopback URL that has another port in the user's browser."""
     from labkit.client.lesson_labs import spare_ports
 
-    spares = spare_ports()
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    spares = spare_ports(paths)
     for url in map(urlsplit, urls):
         if url.port and url.scheme in ("http", "https"):
             local = spares.get(url.port, url.port)
@@ -36,7 +37,7 @@ def link_urls(surface: Surface, urls: Iterable[str]) -> None:
 
 def link_containers(surface: Surface, client: Client, **filters: list[str]) -> None:
     """Add such notes for the TCP ports of the running containers that match `filters`."""
-    paths = LabPaths.from_environment()
+    paths = client.selection.paths
     if not (has_relays() or paths.own != paths) or not client.is_local_lab:
         return
     ports = set()
@@ -44,4 +45,4 @@ def link_containers(surface: Surface, client: Client, **filters: list[str]) -> N
         for port in container["Ports"] or ():
             if port["Type"] == "tcp" and "PublicPort" in port:
                 ports.add(port["PublicPort"])
-    link_urls(surface, [f"http://localhost:{port}" for port in sorted(ports)[:_PORTS_MAX]])
+    link_urls(surface, [f"http://localhost:{port}" for port in sorted(ports)[:_PORTS_MAX]], paths)

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from labkit.base.errors import SystemFailure
 from labkit.client import LabClient
+from labkit.client.selection import Selection
 from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Tree
 from labkit.commands.surface import Surface
@@ -21,7 +22,12 @@ def run_subcommand(
     """Run a subcommand and return its exit code. Raises LabkitError, also for file errors."""
     try:
         return dispatch(
-            table, argv, LabClient(), surface or TerminalSurface(), package=package, misuse=2
+            table,
+            argv,
+            LabClient(Selection.from_environment()),
+            surface or TerminalSurface(),
+            package=package,
+            misuse=2,
         )
     except BrokenPipeError:
         raise

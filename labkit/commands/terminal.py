@@ -8,10 +8,13 @@ import os
 import re
 import sys
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Any, BinaryIO
 
 from labkit.base.errors import CommandError, LabkitError
+from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
+from labkit.base.variables import ENVIRONMENT
 from labkit.commands.progress import bar, plain_line
 from labkit.commands.surface import FOREGROUND_NOTICE, Surface
 
@@ -48,7 +51,7 @@ class TerminalSurface(Surface):
         self.hinted = False
         self.was_raw = False
         """True after an interactive session, whose output says nothing about the command line."""
-        self._is_in_cell = IN_CELL_VARIABLE in os.environ and os.isatty(0)
+        self._is_in_cell = IN_CELL_VARIABLE in ENVIRONMENT and os.isatty(0)
 
     @property
     def stdin(self) -> BinaryIO | None:
@@ -152,7 +155,7 @@ class TerminalSurface(Surface):
         write = self.err if message.get("stderr") else self.out
         target = self._err if message.get("stderr") else self._out
         identifier = message.get("id") or ""
-        if not target.isatty() or IN_CELL_VARIABLE in os.environ or "stream" in message:
+        if not target.isatty() or IN_CELL_VARIABLE in ENVIRONMENT or "stream" in message:
             write(plain_line(message))
             return
         status = for_terminal(str(message.get("status", "")))
@@ -260,11 +263,9 @@ def print_error(error: LabkitError, program: str) -> int:
     return error.exit_code
 
 
-def resume_lesson() -> None:
+def resume_lesson(paths: LabPaths | None = None) -> None:
     """Resume the lesson's lab that this shell has selected, if any. Raises LabkitError."""
-    from labkit.base.lab.paths import LabPaths
-
-    paths = LabPaths.from_environment()
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     if paths != paths.own:  # other commands do not pay for these imports
         from labkit.client.lesson_labs import hold
         from labkit.records.labs.labs import lab_at
@@ -278,13 +279,15 @@ def run_for_lab(
 ) -> int:
     """Run `labkit NAME …` in a terminal, starting the lab if needed and printing any error."""
     from labkit.client import LabClient, ensure_daemon
+    from labkit.client.selection import Selection
 
-    lab = LabClient(timeout_s=timeout_s)
-    lab.wake = ensure_daemon
+    selection = Selection.from_environment()
+    lab = LabClient(selection, timeout_s=timeout_s)
+    lab.wake = partial(ensure_daemon, selection.paths)
     surface = TerminalSurface()
     try:
         if not {"-h", "--help"} & set(sys.argv):
-            resume_lesson()
+            resume_lesson(selection.paths)
         return work(lab, surface)
     except LabkitError as error:
         return print_error(error, f"labkit {name}")

@@ -8,15 +8,19 @@ from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError
 from labkit.client import LabClient
+from labkit.client.selection import Selection
 
 if TYPE_CHECKING:
     from labkit.commands.surface import Surface
 
 
-def note_unpushed_images(images: Iterable[str], cluster: str, surface: Surface) -> None:
+def note_unpushed_images(
+    images: Iterable[str], cluster: str, surface: Surface, selection: Selection | None = None
+) -> None:
     """Say what a real `swarm` or `kube` cluster would need. The lab names each repository once."""
+    selection = selection or Selection.from_environment()  # AMBIENT
     body = {"cluster": cluster, "images": sorted(images)}
-    with suppress(LabkitError), closing(LabClient()) as lab:
+    with suppress(LabkitError), closing(LabClient(selection)) as lab:
         for image in lab.json("POST", "/v1/unpushed-images", body):
             surface.note(
                 f"the lab’s nodes share {image}; for a real cluster, you would first "

@@ -13,9 +13,9 @@ VARIABLE = "LABKIT_GRADING"
 
 def is_grading() -> bool:
     """Return whether this process runs in the sandbox of labkit's grader."""
-    return bool(os.environ.get(VARIABLE))
+    return bool(os.getenv(VARIABLE))
 
 
 def is_nbgrader_running() -> bool:
     """Return whether nbgrader started this kernel, to grade or to validate."""
-    return bool(os.environ.get("NBGRADER_EXECUTION"))
+    return bool(os.getenv("NBGRADER_EXECUTION"))

@@ -84,7 +84,7 @@ def main(argv: Sequence[str]) -> int:
 
 
 def _target_user(name: str) -> pwd.struct_passwd:
-    name = name or (os.environ.get("SUDO_USER", "") if os.geteuid() == 0 else "")
+    name = name or (os.getenv("SUDO_USER", "") if os.geteuid() == 0 else "")
     try:
         user = pwd.getpwnam(name) if name else pwd.getpwuid(os.getuid())
     except KeyError:

@@ -19,6 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from labkit.base.output.status_line import running_step
+from labkit.base.variables import ENVIRONMENT
 from labkit.setup.os_packages import missing_packages, read_package_list
 from labkit.setup.packages import provide
 
@@ -71,7 +72,7 @@ def uv_options(settings: dict[str, str]) -> tuple[list[str], dict[str, str]]:
 
 def run(*argv: str | Path, **variables: str) -> bool:
     """Run a command with additional environment variables, and return whether it succeeded."""
-    return subprocess.run(argv, env={**os.environ, **variables}, check=False).returncode == 0
+    return subprocess.run(argv, env={**ENVIRONMENT, **variables}, check=False).returncode == 0
 
 
 def install_with_pip(python: Path, *arguments: str, wheel: Path | None = None) -> bool:
@@ -120,7 +121,7 @@ def install_with_uv(python: Path, *arguments: str) -> bool:
     options.append("--reinstall-package=labkit")
     options.append("--quiet")  # it would end with a list of 150 packages
     # Settings that the user made for uv itself take precedence.
-    return run(uv, "pip", "install", *options, *arguments, **{**variables, **os.environ})
+    return run(uv, "pip", "install", *options, *arguments, **{**variables, **ENVIRONMENT})
 
 
 def missing_prerequisites(*, has_environment: bool) -> list[str]:
@@ -129,7 +130,7 @@ def missing_prerequisites(*, has_environment: bool) -> list[str]:
     if not has_environment and importlib.util.find_spec("ensurepip") is None:
         missing.append("Python's venv module")
     if sys.platform == "linux":  # elsewhere, the C core is not built
-        if not os.environ.get("CC") and not any(map(shutil.which, ("cc", "gcc", "clang"))):
+        if not os.getenv("CC") and not any(map(shutil.which, ("cc", "gcc", "clang"))):
             missing.append("a C compiler")
         if not Path(sysconfig.get_path("include"), "Python.h").exists():
             missing.append("Python's C headers")

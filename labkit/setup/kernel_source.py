@@ -25,7 +25,7 @@ def has_tested_source() -> bool:
 
 
 def main() -> None:
-    if os.environ.get("LINUX_SOURCE") or has_tested_source() or not shutil.which("apt-get"):
+    if os.getenv("LINUX_SOURCE") or has_tested_source() or not shutil.which("apt-get"):
         return
     try:
         unpack_from_any_archive(TESTED_SOURCES)

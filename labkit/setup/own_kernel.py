@@ -82,7 +82,7 @@ def main() -> int | str:
             return 1
         print("labkit: building the kernel's network modules, for about two minutes", flush=True)
         return module_build.main()
-    if os.environ.get("LABKIT_LINUX") or BUILT_KERNEL.exists():
+    if os.getenv("LABKIT_LINUX") or BUILT_KERNEL.exists():
         return 0
     reason = selection_reason()
     if not reason:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import os
+from labkit.base.variables import ENVIRONMENT
 
 _REPOSITORY_VARIABLES = frozenset(
     {
@@ -28,4 +28,4 @@ def git_environment() -> dict[str, str]:
 
     Git sets them for its hooks, where `git init` would otherwise change the hook's own repository.
     """
-    return {name: value for name, value in os.environ.items() if name not in _REPOSITORY_VARIABLES}
+    return {name: value for name, value in ENVIRONMENT.items() if name not in _REPOSITORY_VARIABLES}

@@ -18,7 +18,7 @@ UPSTREAM_NEED = "upstream-kubernetes"
 
 def tools_directory() -> Path:
     """Return where `labkit tools install` puts programs. They outlive a reset of the lab."""
-    data = os.environ.get("XDG_DATA_HOME") or os.path.expanduser("~/.local/share")
+    data = os.getenv("XDG_DATA_HOME") or os.path.expanduser("~/.local/share")
     return Path(data, "labkit-tools", "bin")
 
 
@@ -42,6 +42,6 @@ def locate_programs(search_path: str) -> dict[str, str]:
 
 def installed_programs() -> dict[str, str]:
     """Return the programs that this process's environment leads to, or {} if any is missing."""
-    directory = os.path.expanduser(os.environ.get(DIRECTORY_VARIABLE, ""))
+    directory = os.path.expanduser(os.getenv(DIRECTORY_VARIABLE, ""))
     programs = locate_programs(directory or program_search_path())
     return programs if programs.keys() >= set(PROGRAMS) else {}

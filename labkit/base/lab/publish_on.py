@@ -8,7 +8,7 @@ import os
 
 def publish_addresses() -> tuple[str, ...]:
     """Return the loopback addresses and those of LABKIT_PUBLISH_ON; for `none`, no address."""
-    configured = os.environ.get("LABKIT_PUBLISH_ON", "").replace(" ", "")
+    configured = os.getenv("LABKIT_PUBLISH_ON", "").replace(" ", "")
     if configured == "none":
         return ()
     addresses = [str(ipaddress.ip_address(text)) for text in configured.split(",") if text]

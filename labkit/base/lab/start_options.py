@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+from collections.abc import Mapping
 from contextlib import suppress
 
 from labkit.base.files.stored_file import replace_file
@@ -22,10 +23,12 @@ _VARIABLES = (
 )
 
 
-def record_start_options(paths: LabPaths, mode: str) -> None:
-    """Record the mode and the environment with which this process has started a lab."""
+def record_start_options(paths: LabPaths, mode: str, settings: Mapping[str, str]) -> None:
+    """Record the mode and the variables with which this process has started a lab."""
     options = {} if paths.own == paths else _read(paths)
-    options |= {name: os.environ[name] for name in _VARIABLES if os.environ.get(name)}
+    options |= {
+        name: value for name in _VARIABLES if (value := settings.get(name) or os.getenv(name))
+    }
     if mode:
         options["mode"] = mode
     with suppress(OSError):  # a lab on a full disk must still start
@@ -44,7 +47,7 @@ def inherit_start_options(paths: LabPaths, mode: str) -> str:
 
 def start_option(paths: LabPaths, variable: str) -> str:
     """Return a variable of this process, or else as `labkit up` has recorded it, or ""."""
-    return os.environ.get(variable) or _read(paths).get(variable, "")
+    return os.getenv(variable) or _read(paths).get(variable, "")
 
 
 def _read(paths: LabPaths) -> dict[str, str]:

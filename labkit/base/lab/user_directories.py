@@ -15,6 +15,6 @@ def user_directories() -> list[str]:
     directories = [os.path.realpath(home), home]
     with contextlib.suppress(OSError):  # the working directory may have been removed
         directories.append(os.getcwd())
-        if os.path.samefile(shell_directory := os.environ.get("PWD", ""), "."):
+        if os.path.samefile(shell_directory := os.getenv("PWD", ""), "."):
             directories.append(shell_directory)
     return list(dict.fromkeys(directories))

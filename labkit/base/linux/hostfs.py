@@ -23,6 +23,7 @@ from labkit.base.linux.syscalls import (
     unshare,
 )
 from labkit.base.network.host_socket import HOST_SOCKET_ENV
+from labkit.base.variables import ENVIRONMENT
 
 _ROOT = Path("/")
 
@@ -38,7 +39,7 @@ def is_on_hostfs(path: Path) -> bool:
     hostfs has no extended attributes, which overlayfs needs for its markers.
     """
     return (
-        HOST_SOCKET_ENV in os.environ
+        HOST_SOCKET_ENV in ENVIRONMENT
         and path.exists()
         and path.stat().st_dev == _ROOT.stat().st_dev
     )
@@ -57,7 +58,7 @@ def ensure_host_path_writable(
     With `make`, a missing path is created as a directory. Does nothing unless the root is a
     read-only hostfs. Raises OSError.
     """
-    if HOST_SOCKET_ENV not in os.environ or not os.statvfs(_ROOT).f_flag & os.ST_RDONLY:
+    if HOST_SOCKET_ENV not in ENVIRONMENT or not os.statvfs(_ROOT).f_flag & os.ST_RDONLY:
         return
     from concurrent.futures import ThreadPoolExecutor
 
@@ -91,5 +92,5 @@ def sync_to_host(folder: Path) -> None:
 
     Only the lab's own kernel needs this: it is a process, and its page cache dies with it.
     """
-    if HOST_SOCKET_ENV in os.environ:
+    if HOST_SOCKET_ENV in ENVIRONMENT:
         sync_file_system(str(folder))

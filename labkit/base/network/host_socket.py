@@ -14,6 +14,8 @@ import os
 import socket
 from typing import Any
 
+from labkit.base.variables import ENVIRONMENT
+
 HOST_SOCKET_ENV = "LABKIT_MACHINE"
 _RESPONSE_BYTES = 100
 _CLOSE_TIMEOUT_S = 5.0
@@ -22,7 +24,7 @@ _CLOSE_TIMEOUT_S = 5.0
 def ask_host(question: str) -> str:
     """Return the answer of the host-side forwarder, or "" if it gives none."""
     with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as connection:
-        connection.connect(os.environ[HOST_SOCKET_ENV])
+        connection.connect(ENVIRONMENT[HOST_SOCKET_ENV])
         connection.sendall(question.encode())
         return connection.recv(_RESPONSE_BYTES).decode()
     return ""
@@ -38,7 +40,7 @@ class MachineSocket(socket.socket):
 
     def bind(self, address: Any, /) -> None:
         """Bind the socket. Also raises OSError if the port is in use on the host."""
-        forwarder_path = os.environ.get(HOST_SOCKET_ENV)
+        forwarder_path = os.getenv(HOST_SOCKET_ENV)
         if forwarder_path is None:
             super().bind(address)
             return

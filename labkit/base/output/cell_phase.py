@@ -56,7 +56,7 @@ class _Reporter(threading.Thread):
 
     def run(self) -> None:
         # Of all editors, only JupyterLab and Jupyter Notebook send `deletedCells`.
-        if os.environ.get(SERVER_VARIABLE) and "deletedCells" in self.request.get("metadata", {}):
+        if os.getenv(SERVER_VARIABLE) and "deletedCells" in self.request.get("metadata", {}):
             self._report_to_extension()
         else:
             self._report_in_cell()

@@ -46,7 +46,7 @@ def _report(title: str, ended: threading.Event, is_terminal: bool) -> None:
 @contextmanager
 def running_step(title: str) -> Iterator[None]:
     """Show a step, such as "starting the lab", on stderr while the block lasts."""
-    is_terminal = sys.stderr.isatty() and os.environ.get("TERM") != "dumb"
+    is_terminal = sys.stderr.isatty() and os.getenv("TERM") != "dumb"
     ended = threading.Event()
     reporter = threading.Thread(target=_report, args=(title, ended, is_terminal), daemon=True)
     with _lock:

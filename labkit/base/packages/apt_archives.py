@@ -17,6 +17,7 @@ from functools import cached_property
 from pathlib import Path
 
 from labkit.base.errors import SystemFailure
+from labkit.base.variables import ENVIRONMENT
 
 MIRROR_ENV = "LABKIT_DEBIAN_MIRROR"
 _DEBIAN_SOURCES = Path(__file__).with_name("debian-12.sources")
@@ -162,7 +163,7 @@ class DebianArchive(Archive):
 @contextlib.contextmanager
 def open_archives(parent: Path) -> Iterator[list[Archive]]:
     """Yield the machine's archive and then Debian's, with temporary files below `parent`."""
-    mirror = os.environ.get(MIRROR_ENV, "").strip()
+    mirror = os.getenv(MIRROR_ENV, "").strip()
     mirrors = [mirror] if mirror else _DEBIAN_MIRRORS
     # Only the user can enter the directory: a mirror's address may contain a password.
     with tempfile.TemporaryDirectory(dir=parent, prefix="apt-") as directory:
@@ -181,7 +182,7 @@ def as_source_entries(sources: bytes) -> bytes:
 def run_tool(*argv: str | Path, cwd: Path | None = None) -> str:
     """Run a program, and return its untranslated output. Raises SystemFailure."""
     name = Path(argv[0]).name
-    environment = {**os.environ, "LC_ALL": "C"}
+    environment = {**ENVIRONMENT, "LC_ALL": "C"}
     try:
         process = subprocess.run(
             argv, cwd=cwd, env=environment, capture_output=True, errors="replace", check=False

@@ -80,7 +80,7 @@ def why_too_new(release: str) -> str:
 
 def installed_kernel() -> Path | None:
     """Return the kernel named by LABKIT_LINUX, or else labkit's, or Debian's, if it exists."""
-    configured = os.environ.get("LABKIT_LINUX")
+    configured = os.getenv("LABKIT_LINUX")
     candidates = [Path(configured)] if configured else [BUILT_KERNEL, uml_modules.packaged_kernel()]
     for candidate in candidates:
         if candidate and os.access(candidate, os.X_OK) and candidate.is_file():

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from labkit.cli.terminal.advised import run_docker, run_kubectl
+from labkit.client.selection import Selection
 
 
 def docker(argv: Sequence[str]) -> int:
@@ -13,9 +14,9 @@ def docker(argv: Sequence[str]) -> int:
     from labkit.client import Client, ensure_daemon
     from labkit.commands.docker import has_engine_option
 
-    client = Client.from_environment()
+    client = Client.selected(Selection.from_environment())
     if client.is_local_lab and not has_engine_option(argv):
-        client.wake = ensure_daemon
+        client.wake = lambda: ensure_daemon(client.selection.paths)
     try:
         cwd = Path.cwd()
     except FileNotFoundError:  # the working directory was deleted; most commands do not need it
@@ -37,5 +38,8 @@ def swarm(argv: Sequence[str]) -> int:
     if not is_forwarded(argv):
         return run_in_terminal("swarm", argv)
     return run_for_lab(
-        "swarm", lambda _, surface: docker(docker_arguments(argv, "", surface, "labkit swarm"))
+        "swarm",
+        lambda lab, surface: docker(
+            docker_arguments(argv, "", surface, "labkit swarm", lab.selection)
+        ),
     )

@@ -8,24 +8,28 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Sequence
 
-from labkit.client.ownership import actor, history
+from labkit.client.actor import Actor
+from labkit.client.ownership import history
+from labkit.client.selection import Selection
 from labkit.records.exam_journal import STEP_VARIABLE, running_exam
-from labkit.records.labs.labs import current_lab
+from labkit.records.labs.labs import lab_at
 
 
-def run_recorded(argv: Sequence[str], run: Callable[[], int], *, is_installed: bool = False) -> int:
+def run_recorded(
+    argv: Sequence[str], run: Callable[[], int], selection: Selection, *, is_installed: bool = False
+) -> int:
     """Record a command unless it is part of a cell or of another, and `run` it."""
-    if os.environ.get(STEP_VARIABLE) or any(word.startswith("__complete") for word in argv):
+    if os.getenv(STEP_VARIABLE) or any(word.startswith("__complete") for word in argv):
         return run()
-    if exam := running_exam():
+    if exam := running_exam(selection.paths):
         from labkit.practice.exam.recorder import run_in_exam
 
         return run_in_exam(exam, argv, run)
-    owner, directory = history.opened_exercise()
+    owner, directory = history.opened_exercise(selection.paths)
     is_exercise = bool(owner)
-    if not is_exercise and (lab := current_lab()) and actor.Actor(lab.owner).chapter:
+    if not is_exercise and (lab := lab_at(selection.paths)) and Actor(lab.owner).chapter:
         owner, directory = history.owner_of(lab.owner), lab.directory
-    if not owner or os.environ.get(history.RUN_VARIABLE) or actor.current():
+    if not owner or selection.cell_run or selection.actor:
         return run()
     from labkit.lessons.recording.command_line import CommandLine
 
@@ -36,6 +40,6 @@ def run_recorded(argv: Sequence[str], run: Callable[[], int], *, is_installed: b
     from labkit.lessons.checks.state.inventory import selected_inventory
     from labkit.lessons.recording.typed_history import record_typed
 
-    resume_lesson()
+    resume_lesson(selection.paths)
     objects = selected_inventory().items.values() if is_exercise else None
     return record_typed(owner, directory, line, run, is_installed=is_installed, objects=objects)

@@ -8,6 +8,7 @@ from contextlib import AbstractContextManager, closing, contextmanager, nullcont
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, Forbidden, LabkitError
+from labkit.base.lab.paths import LabPaths
 from labkit.client.ownership.engine_objects import Engine, is_anonymous
 from labkit.client.ownership.files import outside_work_directories
 from labkit.client.ownership.lab_objects import Lab
@@ -34,15 +35,16 @@ def _not_saved(reason: object) -> Conflict:
 
 
 @contextmanager
-def saving(owner: str, **objects: Any) -> Iterator[None]:
+def saving(owner: str, paths: LabPaths | None = None, **objects: Any) -> Iterator[None]:
     """Save the data of the lab's objects that the block deletes, as POST /v1/trash names them.
 
     Raises Conflict, and does not run the block, if it cannot be saved.
     """
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     items = []
     if uses_trash(owner) and any(objects.values()):
         try:
-            saved = Lab().send("POST", "/v1/trash", {"owner": owner, **objects})
+            saved = Lab(paths).send("POST", "/v1/trash", {"owner": owner, **objects})
         except LabkitError as error:
             raise _not_saved(error.message) from error
         items = [TrashItem(**fields) for fields in saved]
@@ -50,7 +52,7 @@ def saving(owner: str, **objects: Any) -> Iterator[None]:
         yield
     except (Conflict, Forbidden):  # after any other error, the object may be gone
         while items:
-            Lab().send("DELETE", f"/v1/trash/{items.pop().id}")
+            Lab(paths).send("DELETE", f"/v1/trash/{items.pop().id}")
         raise
     finally:
         notice.add(*items)
@@ -77,7 +79,9 @@ def send_deletion(saved: AbstractContextManager[None], send: Callable[[], Respon
 def saving_volumes(owner: str, engine: Engine, names: list[str]) -> AbstractContextManager[None]:
     """Save the volumes that the block deletes, on any engine."""
     if "://" not in engine.place:
-        return saving(owner, volumes=dict.fromkeys(names, engine.place))
+        return saving(
+            owner, engine.client.selection.paths, volumes=dict.fromkeys(names, engine.place)
+        )
     if uses_trash(owner):
         for name in names:
             _download_volume(owner, engine, name)
@@ -98,7 +102,7 @@ def _download_volume(owner: str, engine: Engine, name: str) -> None:
     config = {"Image": images[0]["Id"], "Cmd": ["never-started"], "HostConfig": mounts}
     container = f"/containers/{engine.send('POST', '/containers/create', config)['Id']}"
     directory = outside_work_directories()
-    trash, item = FileTrash.of(directory), None
+    trash, item = FileTrash.of(directory, engine.client.selection.paths), None
     try:
         item = trash.create_for(directory, f"volume {name}, as {name}.tar", owner)
         query = {"path": "/labkit-volume/."}
@@ -116,15 +120,16 @@ def _download_volume(owner: str, engine: Engine, name: str) -> None:
         engine.send("DELETE", container, v=True)
 
 
-def saving_cluster(owner: str) -> AbstractContextManager[None]:
+def saving_cluster(owner: str, paths: LabPaths | None = None) -> AbstractContextManager[None]:
     """Save the claims and nodes of the lab's cluster, which the block deletes."""
     from labkit.client.ownership.kube_objects import lab_cluster
 
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     claims = {}
-    if cluster := lab_cluster():
+    if cluster := lab_cluster(paths):
         with closing(cluster.client), suppress(LabkitError):  # only the items' titles need this
             claims = claims_of(cluster, cluster.items("/api/v1/persistentvolumes"))
-    return saving(owner, cluster=True, claims=claims)
+    return saving(owner, paths, cluster=True, claims=claims)
 
 
 def claims_of(cluster: Cluster, deleted: list[Object]) -> dict[str, str]:

@@ -51,7 +51,7 @@ class EngineGuard(Guard):
 
     def __init__(self, client: EngineApi, actor: Actor) -> None:
         self.engine = Engine(client)
-        super().__init__(actor, self.engine.place)
+        super().__init__(client.selection, actor, self.engine.place)
         self._is_lab = "://" not in self.place
         self._labels = {CHAPTER_LABEL: actor.chapter} if actor.chapter else {}
         self.images: ImageRecorder | None = None
@@ -139,7 +139,7 @@ class EngineGuard(Guard):
     def _is_own_node(self) -> bool:
         from labkit.client.ownership.lab_objects import Lab
 
-        return Lab().inventory()["nodes"].get(self.place) in self.ids("node")
+        return Lab(self.selection.paths).inventory()["nodes"].get(self.place) in self.ids("node")
 
     def _require_swarm(self, path: str) -> None:
         if self._is_own_node():
@@ -155,7 +155,7 @@ class EngineGuard(Guard):
         """Refuse to add a node to a swarm that the learner formed on the lab host."""
         from labkit.client.ownership.lab_objects import node_engine
 
-        host = node_engine("default")
+        host = node_engine("default", self.selection.paths)
         swarm = host.send("GET", "/info")["Swarm"]
         is_foreign = swarm.get("ControlAvailable") and swarm["NodeID"] not in self.ids("membership")
         if is_foreign and token in host.send("GET", "/swarm")["JoinTokens"].values():
@@ -209,7 +209,7 @@ class EngineGuard(Guard):
         entry = next((e for e in own if e.name == name), None) if reuse else None
         if entry is None:
             entry = self.entry("volume", os.urandom(8).hex(), name, on_any_node=reuse)
-            record.add(entry)
+            record.add(entry, paths=self.selection.paths)
         return {**self._labels, VOLUME_LABEL: entry.id}
 
     def _identified_volume(self, body: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -244,7 +244,7 @@ class EngineGuard(Guard):
     def _identified_swarm(self, body: Mapping[str, Any]) -> Mapping[str, Any]:
         """Record a swarm before it exists. Forming it takes long enough to be interrupted."""
         entry = self.entry("swarm", os.urandom(8).hex(), "", is_label=True)
-        record.add(entry)
+        record.add(entry, paths=self.selection.paths)
         spec = body.get("Spec") or {}
         labels = {**(spec.get("Labels") or {}), VOLUME_LABEL: entry.id}
         return {**body, "Spec": {**spec, "Labels": labels}}
@@ -271,7 +271,7 @@ class EngineGuard(Guard):
             added = [self.entry("membership", swarm["NodeID"], self.place)]
             if path == "/swarm/init" and not body.get("ForceNewCluster"):
                 added.append(self.entry("swarm", swarm["Cluster"]["ID"], ""))
-            record.add(*added)
+            record.add(*added, paths=self.selection.paths)
 
     def _container_entries(self, identifier: str, request: Request) -> list[OwnershipEntry]:
         details = self.engine.inspect("container", identifier)
@@ -290,7 +290,7 @@ class EngineGuard(Guard):
     def _add_or_undo(self, *added: OwnershipEntry) -> None:
         """Record a new object. If that fails, remove it: it would block the next attempt."""
         try:
-            record.add(*added)
+            record.add(*added, paths=self.selection.paths)
         except SystemFailure:
             with suppress(LabkitError):
                 self.engine.send("DELETE", f"/{added[0].kind}s/{added[0].id}", v=True)

@@ -12,6 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from labkit.base.errors import SystemFailure
+from labkit.base.lab.paths import LabPaths
 from labkit.client.ownership import record
 from labkit.client.ownership.record import OwnershipEntry
 from labkit.client.trash import notice
@@ -21,8 +22,8 @@ from labkit.client.trash.snapshot import Snapshot
 _MARKER = ".labkit-id"
 """The file that holds a work directory's ID. Inode numbers are reused, and change in a copy."""
 _FOLDER = "folder"
-_watched: list[OwnershipEntry] = []
-"""The work directories of the owner that this process acts for."""
+_watched: dict[str, Snapshot] = {}
+"""The backups of the work directories of the owner that this process acts for, by path."""
 
 
 def stamp(path: str) -> str:
@@ -43,9 +44,10 @@ def _exists(directory: OwnershipEntry) -> bool:
         return False
 
 
-def directories(owner: str) -> list[OwnershipEntry]:
+def directories(owner: str, paths: LabPaths | None = None) -> list[OwnershipEntry]:
     """Return the owner's work directories."""
-    return [e for e in record.entries(owner) if e.kind == "directory" and _exists(e)]
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    return [e for e in record.entries(owner, paths) if e.kind == "directory" and _exists(e)]
 
 
 def workdir_name(owner: str) -> str:
@@ -58,14 +60,15 @@ def is_in_workdir(path: Path) -> bool:
     return any(os.path.exists(directory / _MARKER) for directory in (path, *path.parents))
 
 
-def follow_move(owner: str, parent: Path) -> None:
+def follow_move(owner: str, parent: Path, paths: LabPaths | None = None) -> None:
     """Record the new path of a work directory that has moved to `parent` with its course copy."""
-    for entry in record.entries(owner):
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    for entry in record.entries(owner, paths):
         if entry.kind == "directory" and not _exists(entry):
             moved = entry._replace(name=str(parent / Path(entry.name).name))
             if _exists(moved):
-                record.add(moved)
-                record.forget(owner, [entry])
+                record.add(moved, paths=paths)
+                record.forget(owner, [entry], paths)
 
 
 def outside_work_directories() -> Path:
@@ -75,9 +78,10 @@ def outside_work_directories() -> Path:
     return inside[-1].parent if inside else current
 
 
-def create_directory(owner: str, parent: Path, name: str) -> Path:
+def create_directory(owner: str, parent: Path, name: str, paths: LabPaths | None = None) -> Path:
     """Return the owner's directory in `parent`, creating it under a free name the first time."""
-    for directory in directories(owner):
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    for directory in directories(owner, paths):
         if Path(directory.name).parent == parent:
             return Path(directory.name)
     names = itertools.chain([name], (f"{name}-{number}" for number in itertools.count(2)))
@@ -85,7 +89,7 @@ def create_directory(owner: str, parent: Path, name: str) -> Path:
     directory = OwnershipEntry(
         owner, step="", kind="directory", place="", id=os.urandom(16).hex(), name=str(path)
     )
-    record.add(directory)
+    record.add(directory, paths=paths)
     try:
         path.mkdir()
         (path / _MARKER).write_text(directory.id, encoding="utf-8")
@@ -94,58 +98,67 @@ def create_directory(owner: str, parent: Path, name: str) -> Path:
             f"cannot create the work directory {path}: {error.strerror}",
             hint="copy the course to a directory that you can write to: labkit course copy",
         ) from error
-    _begin(directory)
-    _watched.append(directory)
+    _watched[directory.name] = _begin(directory, paths)
     return path
 
 
-def _snapshot(directory: OwnershipEntry) -> Snapshot:
-    return Snapshot(Path(directory.name), directory.id, directory.owner)
+def _snapshot(directory: OwnershipEntry, paths: LabPaths) -> Snapshot:
+    return Snapshot(Path(directory.name), directory.id, directory.owner, paths)
 
 
-def _begin(directory: OwnershipEntry) -> None:
+def _begin(directory: OwnershipEntry, paths: LabPaths) -> Snapshot:
+    snapshot = _snapshot(directory, paths)
     try:
-        _snapshot(directory).begin()
+        snapshot.begin()
     except OSError as error:
         raise SystemFailure(
             f"cannot back up the files in {directory.name}: {error.strerror}",
             hint="make room on that disk, for example with `labkit trash empty`",
         ) from error
+    return snapshot
 
 
-def watch(owner: str) -> None:
+def watch(owner: str, paths: LabPaths | None = None) -> None:
     """Back up the owner's work directories, as a step begins. Raises SystemFailure."""
-    owned = directories(owner)
-    for directory in owned:
-        _begin(directory)
-    _watched[:] = owned
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    snapshots = {
+        directory.name: _begin(directory, paths) for directory in directories(owner, paths)
+    }
+    _watched.clear()
+    _watched.update(snapshots)
 
 
 def record_written(*, keep_watching: bool = False) -> None:
     """Put what was overwritten or deleted since `watch` into the trash, and say so."""
-    for directory in _watched:
+    for snapshot in _watched.values():
         with suppress(OSError):  # the backup stays, and the next step tries again
-            _snapshot(directory).end()
+            snapshot.end()
             if keep_watching:
-                _snapshot(directory).begin()
+                snapshot.begin()
     if not keep_watching:
         _watched.clear()
     notice.flush()
 
 
-def changed_files(owner: str) -> list[dict[str, str]]:
+def changed_files(owner: str, paths: LabPaths | None = None) -> list[dict[str, str]]:
     """Return the stamps of the files that were changed or deleted since the owner's last step."""
-    return [_snapshot(directory).changes() for directory in directories(owner)]
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    return [_snapshot(directory, paths).changes() for directory in directories(owner, paths)]
 
 
 def clear_directory(
-    directory: OwnershipEntry, *, remove: bool, keep: Collection[Path] = ()
+    directory: OwnershipEntry,
+    *,
+    remove: bool,
+    keep: Collection[Path] = (),
+    paths: LabPaths | None = None,
 ) -> None:
     """Move a work directory's files to the trash, except `keep` and the directories around them.
 
     Raises SystemFailure if others stay in place.
     """
-    path, snapshot = Path(directory.name), _snapshot(directory)
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    path, snapshot = Path(directory.name), _snapshot(directory, paths)
     try:
         snapshot.end()
         snapshot.discard()
@@ -154,21 +167,21 @@ def clear_directory(
         if _is_current(directory.name):
             os.chdir(path.parent if remove else path)
         if os.listdir(path) != [_MARKER] and path not in keep:
-            _move_to_trash(path, directory.owner, keep)
+            _move_to_trash(path, directory.owner, keep, paths)
         if remove and not keep:
-            _watched[:] = [other for other in _watched if other != directory]
+            _watched.pop(directory.name, None)
             (path / _MARKER).unlink()
             with suppress(OSError):  # a file that was saved just now makes it the learner's
                 path.rmdir()
-        elif directory in _watched:
+        elif directory.name in _watched:
             snapshot.begin()
     except OSError as error:
         raise SystemFailure(f"its files cannot be moved to the trash: {error.strerror}") from error
 
 
-def _move_to_trash(path: Path, owner: str, keep: Collection[Path]) -> None:
+def _move_to_trash(path: Path, owner: str, keep: Collection[Path], paths: LabPaths) -> None:
     """Empty a work directory. It stays itself if possible, because a terminal may be in it."""
-    trash = FileTrash.of(path)
+    trash = FileTrash.of(path, paths)
     staying = {_MARKER, *(kept.relative_to(path).parts[0] for kept in keep)}
     children = [child for child in path.iterdir() if child.name not in staying]
     item = trash.create_for(path, f"the files of {path.name}", owner)

@@ -11,17 +11,18 @@ from types import FrameType
 from typing import Any
 
 from labkit.base.errors import LabkitError
+from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
+from labkit.client.actor import Actor
 from labkit.client.errors import api_error
 from labkit.client.ownership import record
-from labkit.client.ownership.actor import Actor
 from labkit.client.ownership.record import OwnershipEntry
-from labkit.records.labs.labs import current_lab
+from labkit.client.selection import Selection
 
 
-def is_shared(place: str = "") -> bool:
+def is_shared(paths: LabPaths, place: str = "") -> bool:
     """Return whether a place may hold the user's objects. In a lesson's lab, none does."""
-    return "://" in place or current_lab() is None
+    return "://" in place or paths == paths.own
 
 
 @contextmanager
@@ -55,15 +56,16 @@ def interrupt_deferred() -> Iterator[None]:
 class Guard:
     """The rules for one request that is sent to `place` for an owner."""
 
-    def __init__(self, actor: Actor, place: str) -> None:
+    def __init__(self, selection: Selection, actor: Actor, place: str) -> None:
+        self.selection = selection
         self.actor = actor
         self.place = place
-        self.is_shared = is_shared(place)
+        self.is_shared = is_shared(selection.paths, place)
 
     @cached_property
     def permitted(self) -> list[OwnershipEntry]:
         """The objects that the owner may change."""
-        return record.course_entries(self.actor.owner)
+        return record.course_entries(self.actor.owner, self.selection.paths)
 
     def ids(self, *kinds: str) -> set[str]:
         """Return the IDs of the permitted objects of these kinds."""

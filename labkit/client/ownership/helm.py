@@ -14,19 +14,20 @@ from itertools import pairwise
 
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.kubeapi.programs import find_program
-from labkit.base.lab.paths import LabPaths
 from labkit.client.kube_api import KubeApi
 from labkit.client.kubeconfig import read_context
 from labkit.client.ownership import record
-from labkit.client.ownership.actor import Actor, current
+from labkit.client.ownership.actor import Actor
 from labkit.client.ownership.kube_guard import KubeGuard
 from labkit.client.ownership.kube_objects import Object
+from labkit.client.selection import Selection
 
 _CHANGES = ("install", "upgrade", "rollback", "uninstall", "delete", "del", "un")
 
 
 def main(arguments: Sequence[str]) -> int:
     """Run Helm on the lab's cluster, unless `--kubeconfig` names another, and return its status."""
+    selection = Selection.from_environment()
     try:
         program = find_program("helm")
         if program is None:
@@ -34,12 +35,12 @@ def main(arguments: Sequence[str]) -> int:
         config = _option(arguments, "--kubeconfig")
         command = [program, *arguments]
         if not config:
-            config = str(LabPaths.from_environment().kubeconfig)
+            config = str(selection.paths.kubeconfig)
             command[1:1] = ["--kubeconfig", config]
-        actor = current()
+        actor = selection.actor
         if actor is None or not set(arguments) & set(_CHANGES):
             return subprocess.call(command)
-        return _run_recorded(actor, command, config)
+        return _run_recorded(actor, command, config, selection)
     except LabkitError as error:
         print(
             error, *([f"try next: {error.hint}"] if error.hint else []), sep="\n", file=sys.stderr
@@ -54,11 +55,10 @@ def _option(arguments: Sequence[str], *names: str) -> str:
     return next((value for name, value in pairwise(words) if name in names), "")
 
 
-def _run_recorded(actor: Actor, command: list[str], config: str) -> int:
-    paths = LabPaths.from_environment()
-    context = read_context(paths, config=config, context=_option(command, "--kube-context"))
+def _run_recorded(actor: Actor, command: list[str], config: str, selection: Selection) -> int:
+    context = read_context(selection, config=config, context=_option(command, "--kube-context"))
     namespace = _option(command, "--namespace", "-n") or context.namespace or "default"
-    guard = KubeGuard(KubeApi(context), actor)
+    guard = KubeGuard(KubeApi(context), actor, selection)
     with closing(guard.cluster.client):
         before = list(guard.cluster.everything())
         for value in before:
@@ -76,7 +76,8 @@ def _run_recorded(actor: Actor, command: list[str], config: str) -> int:
                     if value["metadata"]["uid"] not in known
                     and not value["metadata"].get("ownerReferences")
                     and _release(value, namespace) in command
-                )
+                ),
+                paths=selection.paths,
             )
 
 

@@ -16,10 +16,10 @@ from typing import Any
 
 from labkit.base.errors import SystemFailure
 from labkit.base.lab.paths import LabPaths
+from labkit.client.actor import RUN_VARIABLE as RUN_VARIABLE  # AMBIENT
 from labkit.client.ownership.upgrade import upgrade_marker
+from labkit.client.selection import Selection
 
-RUN_VARIABLE = "LABKIT_CELL_RUN"
-"""`OWNER/RUN` while a cell or a typed command of an exercise runs. Child processes inherit it."""
 _OPEN_S = 6 * 3600
 _HARMLESS = (
     r"/auth|/session|/exec/.+|/containers/.+/(wait|resize|attach)|/build/prune"
@@ -33,29 +33,27 @@ def owner_of(exercise: str) -> str:
     return f"history:{exercise}"
 
 
-def _is_lesson_lab() -> bool:
-    paths = LabPaths.from_environment()
-    return paths != paths.own
+def _marker(paths: LabPaths) -> Path:
+    return (paths.run if paths == paths.own else paths.home) / "open-exercise"
 
 
-def _marker() -> Path:
-    paths = LabPaths.from_environment()
-    return (paths.home if _is_lesson_lab() else paths.run) / "open-exercise"
-
-
-def open_exercise(exercise: str, directory: Path = Path()) -> None:
+def open_exercise(
+    exercise: str, directory: Path = Path(), *, paths: LabPaths | None = None
+) -> None:
     """Attribute commands outside any cell to `exercise`: in a shared lab, for the next hours."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     with suppress(OSError):
-        _marker().write_bytes(os.fsencode(f"{owner_of(exercise)}\n{directory.resolve()}"))
+        _marker(paths).write_bytes(os.fsencode(f"{owner_of(exercise)}\n{directory.resolve()}"))
 
 
-def opened_exercise() -> tuple[str, Path]:
+def opened_exercise(paths: LabPaths | None = None) -> tuple[str, Path]:
     """Return the owner of the open exercise's history, or "", and the exercise's directory."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     text = ""
     with suppress(OSError):
-        if _is_lesson_lab() or time.time() - _marker().stat().st_mtime < _OPEN_S:
-            text = os.fsdecode(_marker().read_bytes())
-    owner, _, directory = upgrade_marker(text).partition("\n")
+        if paths != paths.own or time.time() - _marker(paths).stat().st_mtime < _OPEN_S:
+            text = os.fsdecode(_marker(paths).read_bytes())
+    owner, _, directory = upgrade_marker(text, paths).partition("\n")
     return owner, Path(directory)
 
 
@@ -70,11 +68,16 @@ def set_command(command: Sequence[str] | Callable[[], str | None]) -> None:
 
 
 def note_engine_request(
-    address: str, method: str, path: str, query: Mapping[str, Any] | None, body: Any
+    address: str,
+    method: str,
+    path: str,
+    query: Mapping[str, Any] | None,
+    body: Any,
+    selection: Selection,
 ) -> None:
     """Record a request that the lab's engine or the lab itself has accepted."""
-    run = current_run()
-    if not run or not address.startswith(f"unix://{LabPaths.from_environment().run}/"):
+    run = current_run(selection)
+    if not run or not address.startswith(f"unix://{selection.paths.run}/"):
         return
     query, body = query or {}, body if isinstance(body, Mapping) else {}
     is_start = path == "/v1/kube" and method == "POST" and not body.get("nodes")
@@ -92,12 +95,14 @@ def note_engine_request(
     elif path == "/build" and query.get("t"):
         tag = query["t"] if isinstance(query["t"], str) else query["t"][0]
         target = tag if ":" in tag else f"{tag}:latest"
-    _note(run, method, path, target, name=str(name), is_interactive=is_typed)
+    _note(run, method, path, target, selection.paths, name=str(name), is_interactive=is_typed)
 
 
-def note_kube_request(method: str, path: str, query: Mapping[str, Any] | None, body: Any) -> None:
+def note_kube_request(
+    method: str, path: str, query: Mapping[str, Any] | None, body: Any, selection: Selection
+) -> None:
     """Record a request that a Kubernetes cluster has accepted."""
-    if not (run := current_run()):
+    if not (run := current_run(selection)):
         return
     query = query or {}
     match = re.fullmatch(
@@ -108,19 +113,22 @@ def note_kube_request(method: str, path: str, query: Mapping[str, Any] | None, b
     name = match[3]
     if not name and isinstance(body, Mapping):
         name = (body.get("metadata") or {}).get("name")
-    _note(run, method, path, name or "", is_interactive=bool(query.get("tty")))
+    _note(run, method, path, name or "", selection.paths, is_interactive=bool(query.get("tty")))
 
 
-def current_run() -> tuple[str, str] | None:
+def current_run(selection: Selection | None = None) -> tuple[str, str] | None:
     """Return the owner and the cell's run, which is "" outside a cell, or None."""
-    if value := os.environ.get(RUN_VARIABLE):
-        owner, _, run = value.rpartition("/")
+    selection = selection or Selection.from_environment()  # AMBIENT
+    if selection.cell_run:
+        owner, _, run = selection.cell_run.rpartition("/")
         return owner, run
-    owner, _ = opened_exercise()
+    owner, _ = opened_exercise(selection.paths)
     return (owner, "") if owner else None
 
 
-def _note(run: tuple[str, str], method: str, path: str, target: str, **detail: Any) -> None:
+def _note(
+    run: tuple[str, str], method: str, path: str, target: str, paths: LabPaths, **detail: Any
+) -> None:
     from labkit.client.ownership import record
 
     command = _command[0]() if _command else ""
@@ -129,5 +137,8 @@ def _note(run: tuple[str, str], method: str, path: str, target: str, **detail: A
     detail |= {"command": command, "request": f"{method} {path}"}
     with suppress(SystemFailure):  # a full disk must not fail the student's command
         record.add(
-            record.OwnershipEntry(*run, kind="request", place="", id="", name=target, detail=detail)
+            record.OwnershipEntry(
+                *run, kind="request", place="", id="", name=target, detail=detail
+            ),
+            paths=paths,
         )

@@ -79,7 +79,7 @@ class ImageRecorder:
             ]
         # Without its cached steps, a chapter that starts again builds as it did the first time.
         added += [guard.entry("image", step, step[7:19], **detail) for step in sorted(self._steps)]
-        record.add(*added, *self._failed_steps())
+        record.add(*added, *self._failed_steps(), paths=self._guard.selection.paths)
         if taken:
             raise guard.refusal(f"image {taken[0]}")
 

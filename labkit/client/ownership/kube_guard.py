@@ -24,6 +24,7 @@ from labkit.client.ownership.kube_objects import (
 )
 from labkit.client.ownership.lab_objects import Lab
 from labkit.client.ownership.record import OwnershipEntry
+from labkit.client.selection import Selection
 
 _PATH = re.compile(
     r"(?P<collection>/(?:api|apis/[^/]+)/[^/]+(?:/namespaces/[^/]+(?=/(?!status$|finalize$)))?"
@@ -34,10 +35,12 @@ _PATH = re.compile(
 class KubeGuard(Guard):
     """The check of one request that changes something, and the record of what it creates."""
 
-    def __init__(self, client: KubeApi, actor: Actor) -> None:
-        super().__init__(actor, place_of(client))
+    def __init__(self, client: KubeApi, actor: Actor, selection: Selection) -> None:
+        super().__init__(selection, actor, place_of(client, selection.paths))
         # The request's own user may be one that may write an object, but not read it.
-        self.cluster = (lab_cluster() if self.place == LAB else None) or Cluster(client)
+        self.cluster = (lab_cluster(selection.paths) if self.place == LAB else None) or Cluster(
+            client
+        )
         self._earlier_claims: list[str] = []
 
     def request(
@@ -69,14 +72,16 @@ class KubeGuard(Guard):
         finally:
             self._close()
         if affected or match["subresource"]:
-            with data.saving(self.actor.owner, claims=claims):
+            with data.saving(self.actor.owner, self.selection.paths, claims=claims):
                 return send()
         with interrupt_deferred():
             result = send()
             created = result[0] if isinstance(result[0], dict) else {}
             if created.get("metadata", {}).get("uid"):
                 try:
-                    record.add(self.entry_for(created, match["collection"]))
+                    record.add(
+                        self.entry_for(created, match["collection"]), paths=self.selection.paths
+                    )
                 finally:
                     self._close()
         return result
@@ -91,7 +96,7 @@ class KubeGuard(Guard):
 
     @cached_property
     def _own_cluster(self) -> OwnershipEntry | None:
-        identifier = Lab().inventory()["cluster"] if self.place == LAB else None
+        identifier = Lab(self.selection.paths).inventory()["cluster"] if self.place == LAB else None
         return next((e for e in self.permitted if (e.kind, e.id) == ("cluster", identifier)), None)
 
     def require(self, value: Object, *, is_deleted: bool = False) -> None:
@@ -105,7 +110,9 @@ class KubeGuard(Guard):
                 self._record_dependents(value)
             elif value["metadata"]["uid"] not in self.ids("object"):  # its owner may release it
                 collection = self.cluster.path_of(value).rpartition("/")[0]
-                record.add(self.entry_for(value, collection)._replace(step=""))
+                record.add(
+                    self.entry_for(value, collection)._replace(step=""), paths=self.selection.paths
+                )
             return
         if not self.is_shared:
             return
@@ -116,7 +123,9 @@ class KubeGuard(Guard):
                 return
         if self._own_cluster is None or not self._came_with_cluster(value):
             raise self._refused(title(value))
-        record.add(self.entry("change", self._own_cluster.id, title(value)))
+        record.add(
+            self.entry("change", self._own_cluster.id, title(value)), paths=self.selection.paths
+        )
 
     def _came_with_cluster(self, value: Object) -> bool:
         uid = value["metadata"]["uid"]
@@ -133,7 +142,8 @@ class KubeGuard(Guard):
                     self.entry_for(item, collection)._replace(step="")
                     for item in self.cluster.items(collection)
                     if any(r["uid"] == uid for r in item["metadata"].get("ownerReferences") or ())
-                )
+                ),
+                paths=self.selection.paths,
             )
 
     def _refused(self, subject: str, reason: str = "") -> CommandError:

@@ -12,6 +12,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.client.kube_api import KubeApi, KubeError
 from labkit.client.kubeconfig import read_context
 from labkit.client.ownership.record import OwnershipEntry
+from labkit.client.selection import Selection
 
 LAB = "lab"
 Object = Mapping[str, Any]
@@ -46,18 +47,19 @@ def is_system(value: Object) -> bool:
     return managers <= {"kube-apiserver", "kube-controller-manager"}
 
 
-def lab_cluster() -> Cluster | None:
+def lab_cluster(paths: LabPaths | None = None) -> Cluster | None:
     """Return the lab's cluster with the administrator's credentials, or None if it is down."""
-    paths = LabPaths.from_environment()
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     try:
-        return Cluster(KubeApi(read_context(paths, config=str(paths.kubeconfig))))
+        return Cluster(KubeApi(read_context(Selection(paths), config=str(paths.kubeconfig))))
     except CommandError:
         return None
 
 
-def place_of(client: KubeApi) -> str:
+def place_of(client: KubeApi, paths: LabPaths | None = None) -> str:
     """Return the place by which the record knows a client's cluster."""
-    lab = lab_cluster()
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    lab = lab_cluster(paths)
     server = client.context.server
     return LAB if lab is not None and lab.client.context.server == server else server
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client.kube_api import KubeError
 from labkit.client.ownership import data
@@ -21,12 +22,13 @@ _OWN_FINALIZERS = ("kubernetes.io/", "foregroundDeletion", "orphan", "batch.kube
 
 
 def remove_objects(
-    cluster: Cluster, chosen: list[OwnershipEntry]
+    cluster: Cluster, chosen: list[OwnershipEntry], paths: LabPaths | None = None
 ) -> tuple[list[OwnershipEntry], list[tuple[OwnershipEntry, str]]]:
     """Delete the objects and wait until they are gone.
 
     Returns those that were removed, and those that were kept with the reason.
     """
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     removed, kept = [], []
     values = {}
     whole = {entry.id for entry in chosen if entry.detail.get("with_contents")}
@@ -45,7 +47,7 @@ def remove_objects(
     claims, owner = {}, ""
     if chosen and chosen[0].place == LAB:
         claims, owner = data.claims_of(cluster, [*values.values(), *dependents]), chosen[0].owner
-    with data.saving(owner, claims=claims):
+    with data.saving(owner, paths, claims=claims):
         # A webhook whose server is gone would reject the other deletions.
         for path in sorted(values, key=lambda path: "admissionregistration" not in path):
             _delete(cluster, path, values[path])

@@ -9,10 +9,12 @@ from contextlib import AbstractContextManager, closing, suppress
 from typing import Any
 
 from labkit.base.errors import LabkitError
+from labkit.base.lab.paths import LabPaths
 from labkit.client.ownership import data, record
 from labkit.client.ownership.actor import Actor
 from labkit.client.ownership.guard import Guard
 from labkit.client.ownership.lab_objects import Lab
+from labkit.client.selection import Selection
 from labkit.client.streams import Response
 
 _GUARDED = re.compile(r"/v1/(boxes(/[^/]+)?|nodes(/.+)?|swarm(/clock)?|kube(/stop)?|chaos)")
@@ -28,9 +30,9 @@ def finish_creations() -> None:
 class LabGuard(Guard):
     """The check of one request that changes something, and the record of what it creates."""
 
-    def __init__(self, actor: Actor) -> None:
-        super().__init__(actor, "")
-        self._lab = Lab()
+    def __init__(self, actor: Actor, selection: Selection) -> None:
+        super().__init__(selection, actor, "")
+        self._lab = Lab(selection.paths)
 
     def request(
         self, method: str, path: str, body: Mapping[str, Any], send: Callable[[], Response]
@@ -61,8 +63,13 @@ class LabGuard(Guard):
 
     def _saving(self, path: str, body: Mapping[str, Any]) -> AbstractContextManager[None]:
         if path == "/v1/kube":
-            return data.saving_cluster(self.actor.owner)
-        return data.saving(self.actor.owner, swarm=path == "/v1/swarm", nodes=body.get("names", []))
+            return data.saving_cluster(self.actor.owner, self.selection.paths)
+        return data.saving(
+            self.actor.owner,
+            self.selection.paths,
+            swarm=path == "/v1/swarm",
+            nodes=body.get("names", []),
+        )
 
     def _box_request(
         self, method: str, path: str, body: Mapping[str, Any], send: Callable[[], Response]
@@ -73,7 +80,10 @@ class LabGuard(Guard):
                 raise self.refusal(f"box {box['name']}")
         response = send()
         if method == "POST" and response.status < 300:
-            record.add(self.entry("box", response.json()["id"], body.get("name", "")))
+            record.add(
+                self.entry("box", response.json()["id"], body.get("name", "")),
+                paths=self.selection.paths,
+            )
         return response
 
     def _check(
@@ -101,7 +111,7 @@ class LabGuard(Guard):
         if name in inventory["nodes"] and inventory["nodes"][name] not in self.ids("node"):
             raise self.refusal(f"node {name}")
         if name in inventory["cluster_nodes"]:
-            record.add(self.entry("change", inventory["cluster"], name))
+            record.add(self.entry("change", inventory["cluster"], name), paths=self.selection.paths)
 
     def _check_fault(self, body: Mapping[str, Any], inventory: Mapping[str, Any]) -> None:
         names = [name for word in body.get("nodes", ()) for name in re.split(r"[,|/ ]+", word)]
@@ -134,7 +144,7 @@ class LabGuard(Guard):
             raise self.refusal("the cluster")
         if method == "DELETE":
             self._require_empty("the cluster", self._lab.foreign_in_cluster(self.permitted))
-        record.add(self.entry("change", inventory["cluster"], path))
+        record.add(self.entry("change", inventory["cluster"], path), paths=self.selection.paths)
 
     def _create(self, path: str, send: Callable[[], Response]) -> Response:
         before = self._lab.inventory()
@@ -145,7 +155,12 @@ class LabGuard(Guard):
             names, part_of = after["cluster_nodes"], "cluster"
             if after["cluster"] and not before["cluster"]:
                 added.append(
-                    self.entry("cluster", after["cluster"], "", initial=_initial_objects())
+                    self.entry(
+                        "cluster",
+                        after["cluster"],
+                        "",
+                        initial=_initial_objects(self.selection.paths),
+                    )
                 )
         elif response.status >= 300:
             return response
@@ -155,15 +170,19 @@ class LabGuard(Guard):
         else:
             names, part_of = [node["name"] for node in response.json()], ""
         new = [name for name in names if name in after["nodes"].keys() - before["nodes"].keys()]
-        record.add(*added, *(self.entry("node", after["nodes"][n], n, of=part_of) for n in new))
+        record.add(
+            *added,
+            *(self.entry("node", after["nodes"][n], n, of=part_of) for n in new),
+            paths=self.selection.paths,
+        )
         return response
 
 
-def _initial_objects() -> list[str]:
+def _initial_objects(paths: LabPaths) -> list[str]:
     """Return the UIDs of the objects that a new cluster comes with."""
     from labkit.client.ownership.kube_objects import lab_cluster
 
-    if cluster := lab_cluster():
+    if cluster := lab_cluster(paths):
         with closing(cluster.client), suppress(LabkitError):
             return [value["metadata"]["uid"] for value in cluster.everything()]
     return []

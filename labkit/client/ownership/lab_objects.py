@@ -18,19 +18,20 @@ from labkit.client.ownership.engine_objects import (
     labels_of,
 )
 from labkit.client.ownership.record import OwnershipEntry
+from labkit.client.selection import Selection
 
 _BUILT_IN_NETWORKS = ("bridge", "host", "none", "ingress", "docker_gwbridge")
 _RECOVERY_TIMEOUT_S = 45.0
 """The time for an election after nodes were started. Docker's takes up to 20 s a round."""
 
 
-def node_engine(node: str) -> Engine:
+def node_engine(node: str, paths: LabPaths | None = None) -> Engine:
     """Return the engine of a node of the lab. The lab host is `default`."""
-    paths = LabPaths.from_environment()
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     socket = (
         paths.docker_socket if node == "default" else paths.run / "nodes" / node / "docker.sock"
     )
-    return Engine(EngineApi(f"unix://{socket}"))
+    return Engine(EngineApi(Selection(paths), f"unix://{socket}"))
 
 
 def foreign_swarm_objects(manager: Engine, recorded: list[OwnershipEntry]) -> list[str]:
@@ -46,7 +47,7 @@ def foreign_swarm_objects(manager: Engine, recorded: list[OwnershipEntry]) -> li
 
 def _foreign_images(node: Engine, recorded: list[OwnershipEntry]) -> list[str]:
     """Return the names of the images that neither the owner, a registry nor the lab host has."""
-    host, foreign = node_engine("default"), []
+    host, foreign = node_engine("default", node.client.selection.paths), []
     known = {entry.id for entry in recorded}
     with closing(host.client):
         known |= {image["Id"] for image in host.list_all("image", all=True)}
@@ -74,9 +75,13 @@ def _unlisted(command: str) -> str:
 class Lab:
     """The lab's API without the ownership rule, for the code that applies the rule."""
 
+    def __init__(self, paths: LabPaths | None = None) -> None:
+        paths = paths or LabPaths.from_environment()  # AMBIENT
+        self.paths = paths
+
     def send(self, method: str, path: str, body: Any = None) -> Any:
         """Send a request and return the decoded response."""
-        with closing(LabApi(timeout_s=None)) as client:
+        with closing(LabApi(Selection(self.paths), timeout_s=None)) as client:
             return client.request(method, path, json=body).json()
 
     def inventory(self) -> Mapping[str, Any]:
@@ -118,7 +123,7 @@ class Lab:
             self.send("POST", "/v1/chaos", {"action": "heal"})
 
     def _foreign_on_engine(self, recorded: list[OwnershipEntry], node: str) -> list[str]:
-        engine, foreign, task_volumes = node_engine(node), [], set()
+        engine, foreign, task_volumes = node_engine(node, self.paths), [], set()
         with closing(engine.client):
             for container in engine.list_all("container"):
                 if {SERVICE_LABEL, POD_LABEL} & labels_of(container).keys():
@@ -163,7 +168,7 @@ class Lab:
             return []  # it has no Docker API through which to create anything
         if not swarm["leader"]:
             raise Unavailable("the swarm has no leader")
-        engine = node_engine(swarm["leader"])
+        engine = node_engine(swarm["leader"], self.paths)
         with closing(engine.client):
             return foreign_swarm_objects(engine, recorded)
 
@@ -175,7 +180,7 @@ class Lab:
         """
         from labkit.client.ownership.kube_objects import lab_cluster
 
-        cluster = lab_cluster()
+        cluster = lab_cluster(self.paths)
         if cluster is None:
             return [_unlisted("labkit kube delete")]
         inventory = self.inventory()

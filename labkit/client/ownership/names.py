@@ -12,7 +12,6 @@ from typing import Any
 from labkit.base.errors import InvalidParameter
 from labkit.base.lab.paths import LabPaths
 from labkit.client.engine_api import EngineApi
-from labkit.client.kubeconfig import chosen_kubeconfig
 from labkit.client.ownership import record
 from labkit.client.ownership.engine_guard import full_tag
 from labkit.client.ownership.engine_objects import Engine, labels_of
@@ -20,6 +19,7 @@ from labkit.client.ownership.guard import is_shared
 from labkit.client.ownership.lab_guard import finish_creations
 from labkit.client.ownership.lab_objects import Lab
 from labkit.client.ownership.record import OwnershipEntry
+from labkit.client.selection import Selection
 from labkit.client.spawn import ensure_daemon
 
 _ENGINE = ("containers", "volumes", "networks", "images")
@@ -49,32 +49,40 @@ _REMOVALS = {
 """In the order of removal: an object comes before those that it uses."""
 
 
-def conflicts(owner: str, names: Mapping[str, Any]) -> dict[str, str | None]:
+def conflicts(
+    owner: str, names: Mapping[str, Any], selection: Selection | None = None
+) -> dict[str, str | None]:
     """Return the objects that hold one of `names` and are not `owner`'s.
 
     Each comes with the chapter or exercise that left it, or None if it is the learner's. `names`
     has the format of a chapter's `names` metadata. Raises InvalidParameter for an unknown kind.
     """
+    selection = selection or Selection.from_environment()  # AMBIENT
     for kind in names.keys() - _KINDS:
         raise InvalidParameter(f"unknown kind of name: {kind}", hint=f"one of: {', '.join(_KINDS)}")
     finish_creations()
     by_owner: dict[str, list[OwnershipEntry]] = {}
-    for entry in record.course_entries(owner):
+    for entry in record.course_entries(owner, selection.paths):
         by_owner.setdefault(entry.owner, []).append(entry)
-    for other in record.owners():
+    for other in record.owners(selection.paths):
         if other.startswith("exercise:") and other not in by_owner:
-            by_owner[other] = record.entries(other)
+            by_owner[other] = record.entries(other, selection.paths)
     holders = {}
-    in_lab = chain(_in_lab(names), _in_cluster(names)) if is_shared() else ()
-    for subject, is_among in chain(_on_engine(names), in_lab):
+    in_lab = (
+        chain(_in_lab(names, selection.paths), _in_cluster(names, selection.paths))
+        if is_shared(selection.paths)
+        else ()
+    )
+    for subject, is_among in chain(_on_engine(names, selection), in_lab):
         holder = next((name for name, recorded in by_owner.items() if is_among(recorded)), None)
         if holder != owner:
             holders[subject] = holder
     return holders
 
 
-def removal_commands(subjects: Collection[str]) -> list[str]:
+def removal_commands(subjects: Collection[str], selection: Selection | None = None) -> list[str]:
     """Return the magics with which the learner can remove the objects that `conflicts` returned."""
+    selection = selection or Selection.from_environment()  # AMBIENT
     operands: dict[str, list[str]] = {}
     for subject in subjects:
         kind, _, name = subject.partition(" ")
@@ -84,9 +92,9 @@ def removal_commands(subjects: Collection[str]) -> list[str]:
             operands.setdefault(kind, []).append(name)
         else:  # a Kubernetes object, as KIND/NAME
             operands.setdefault("object", []).append(subject)
-    if "object" in operands and chosen_kubeconfig():
+    if "object" in operands and selection.kubeconfig:
         # The objects are in the lab's cluster. Their namesakes in the selected one must stay.
-        kubeconfig = LabPaths.from_environment().kubeconfig
+        kubeconfig = selection.paths.kubeconfig
         operands["object"].append(f"--kubeconfig={shlex.quote(str(kubeconfig))}")
     return [
         " ".join([magic, *sorted(operands[kind])])
@@ -99,14 +107,14 @@ Candidates = Iterator[tuple[str, Any]]
 """Existing objects, each with a test of whether it is among a list of entries."""
 
 
-def _on_engine(names: Mapping[str, Any]) -> Candidates:
+def _on_engine(names: Mapping[str, Any], selection: Selection) -> Candidates:
     if not any(names.get(kind) for kind in (*_ENGINE, "projects")):
         return
-    engine = Engine(EngineApi.from_environment())
-    if not is_shared(engine.place):
+    engine = Engine(EngineApi.selected(selection))
+    if not is_shared(selection.paths, engine.place):
         return
     if engine.client.is_local_lab:
-        ensure_daemon()
+        ensure_daemon(selection.paths)
     with closing(engine.client):
         for kind in ("container", "volume", "network"):
             for summary in engine.list_all(kind):
@@ -125,11 +133,11 @@ def _has_id(identifier: str) -> Any:
     )
 
 
-def _in_lab(names: Mapping[str, Any]) -> Candidates:
+def _in_lab(names: Mapping[str, Any], paths: LabPaths) -> Candidates:
     if not any(names.get(kind) for kind in ("boxes", "nodes", "swarm", "cluster", *_SWARM)):
         return
-    ensure_daemon()
-    lab = Lab()
+    ensure_daemon(paths)
+    lab = Lab(paths)
     inventory = lab.inventory()
     for box in lab.send("GET", "/v1/boxes") if names.get("boxes") else ():
         if box["name"] in names["boxes"]:
@@ -145,13 +153,13 @@ def _in_lab(names: Mapping[str, Any]) -> Candidates:
         yield "the cluster", _has_id(inventory["cluster"])
 
 
-def _in_cluster(names: Mapping[str, Any]) -> Candidates:
+def _in_cluster(names: Mapping[str, Any], paths: LabPaths) -> Candidates:
     wanted = [*names.get("objects", ()), *(f"namespaces/{n}" for n in names.get("namespaces", ()))]
     if not wanted:
         return
     from labkit.client.ownership.kube_objects import lab_cluster, title
 
-    cluster = lab_cluster()
+    cluster = lab_cluster(paths)
     if cluster is None:
         return
     with closing(cluster.client):

@@ -39,17 +39,17 @@ class OwnershipEntry(NamedTuple):
         return cls(owner, step, kind, place="", id="", name="", detail=detail)
 
 
-def _directory(lab: LabPaths | None = None) -> Path:
-    return (lab or LabPaths.from_environment()).home / "owners"
+def _directory(paths: LabPaths) -> Path:
+    return paths.home / "owners"
 
 
-def _file(owner: str, lab: LabPaths | None = None) -> Path:
-    return _directory(lab) / f"{quote(owner, safe=':')}{_SUFFIX}"
+def _file(owner: str, paths: LabPaths) -> Path:
+    return _directory(paths) / f"{quote(owner, safe=':')}{_SUFFIX}"
 
 
 @contextmanager
-def _locked() -> Iterator[None]:
-    directory = _directory()
+def _locked(paths: LabPaths) -> Iterator[None]:
+    directory = _directory(paths)
     directory.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     directory.mkdir(exist_ok=True)
     with open(directory / "lock", "a", encoding="utf-8") as lock:
@@ -76,13 +76,14 @@ def _append(path: Path, text: str) -> None:
         raise
 
 
-def add(*added: OwnershipEntry) -> None:
+def add(*added: OwnershipEntry, paths: LabPaths | None = None) -> None:
     """Record objects of one owner. Raises SystemFailure if the record cannot be written."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     if not added:
         return
-    path = _file(added[0].owner)
+    path = _file(added[0].owner, paths)
     try:
-        with _locked():
+        with _locked(paths):
             _append(path, "".join(map(_line, added)))
     except OSError as error:
         raise SystemFailure(
@@ -91,9 +92,10 @@ def add(*added: OwnershipEntry) -> None:
         ) from error
 
 
-def entries(owner: str, lab: LabPaths | None = None) -> list[OwnershipEntry]:
-    """Return what `owner` has recorded in a lab, by default the selected one, oldest first."""
-    return _read(_file(owner, lab), owner)
+def entries(owner: str, paths: LabPaths | None = None) -> list[OwnershipEntry]:
+    """Return what `owner` has recorded in a lab, oldest first."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    return _read(_file(owner, paths), owner)
 
 
 def copy_directories(home: Path, new_home: Path) -> None:
@@ -117,36 +119,43 @@ def _read(path: Path, owner: str) -> list[OwnershipEntry]:
     return recorded
 
 
-def damage(owner: str) -> str:
+def damage(owner: str, paths: LabPaths | None = None) -> str:
     """Return a sentence if the owner's record is empty or has an unreadable line, or else ""."""
-    with suppress(OSError), _locked():
-        lines = [line for line in _file(owner).read_bytes().split(b"\n") if line]
-        if not lines or len(lines) != len(entries(owner)):
-            return f"{_file(owner)} is damaged; objects that it no longer lists are kept as yours"
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    path = _file(owner, paths)
+    with suppress(OSError), _locked(paths):
+        lines = [line for line in path.read_bytes().split(b"\n") if line]
+        if not lines or len(lines) != len(entries(owner, paths)):
+            return f"{path} is damaged; objects that it no longer lists are kept as yours"
     return ""
 
 
-def owners() -> list[str]:
+def owners(paths: LabPaths | None = None) -> list[str]:
     """Return the owners that have a record."""
-    return sorted(unquote(path.stem) for path in _directory().glob(f"*{_SUFFIX}"))
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    return sorted(unquote(path.stem) for path in _directory(paths).glob(f"*{_SUFFIX}"))
 
 
-def course_entries(owner: str) -> list[OwnershipEntry]:
+def course_entries(owner: str, paths: LabPaths | None = None) -> list[OwnershipEntry]:
     """Return what `owner` may change: the objects of chapters, and of owners of its own kind.
 
     A chapter may not change an exercise's or a drill's objects, which hold the learner's answers.
     """
-    permitted = [name for name in owners() if name.startswith(("chapter:", owner.split(":")[0]))]
-    return [entry for name in permitted for entry in entries(name)]
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    permitted = [
+        name for name in owners(paths) if name.startswith(("chapter:", owner.split(":")[0]))
+    ]
+    return [entry for name in permitted for entry in entries(name, paths)]
 
 
-def forget(owner: str, gone: Collection[OwnershipEntry]) -> None:
+def forget(owner: str, gone: Collection[OwnershipEntry], paths: LabPaths | None = None) -> None:
     """Drop entries whose objects are gone. On a full disk they stay, which does no harm."""
-    path, lines = _file(owner), set(map(_line, gone))
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    path, lines = _file(owner, paths), set(map(_line, gone))
     if not lines:
         return
-    with suppress(OSError), _locked():
-        text = "".join(line for line in map(_line, entries(owner)) if line not in lines)
+    with suppress(OSError), _locked(paths):
+        text = "".join(line for line in map(_line, entries(owner, paths)) if line not in lines)
         if not text:
             path.unlink()
             return

@@ -27,6 +27,7 @@ from labkit.client.ownership.engine_objects import (
 from labkit.client.ownership.lab_guard import finish_creations
 from labkit.client.ownership.lab_objects import Lab, foreign_swarm_objects, node_engine
 from labkit.client.ownership.record import OwnershipEntry
+from labkit.client.selection import Selection
 from labkit.client.spawn import ensure_daemon
 from labkit.client.trash import notice
 
@@ -72,13 +73,14 @@ def describe(objects: list[OwnershipEntry]) -> str:
 class _Targets:
     """The connections to the places that entries name."""
 
-    def __init__(self, recorded: list[OwnershipEntry]) -> None:
-        self.lab = Lab()
+    def __init__(self, recorded: list[OwnershipEntry], selection: Selection) -> None:
+        self._selection = selection
+        self.lab = Lab(selection.paths)
         self._engines: dict[str, Engine] = {}
         self._clusters: dict[str, Cluster | None] = {}
         self.inventory: Mapping[str, Any] = {"nodes": {}, "running": [], "cluster": ""}
         if any("://" not in e.place and e.kind not in ("file", "directory") for e in recorded):
-            ensure_daemon()
+            ensure_daemon(selection.paths)
             self.inventory = self.lab.inventory()
 
     def close(self) -> None:
@@ -90,12 +92,12 @@ class _Targets:
         """Return the engine at `place`, or None if its node is gone. Raises Unavailable."""
         if place not in self._engines:
             if "://" in place:
-                client = EngineApi.from_environment()  # only the selection has TLS settings
+                client = EngineApi.selected(self._selection)  # only the selection has TLS settings
                 if client.address != place:
                     raise Unavailable(f"it is on {place}; select that engine and try again")
                 self._engines[place] = Engine(client)
             elif place == "default" or place in self.inventory["running"]:
-                self._engines[place] = node_engine(place)
+                self._engines[place] = node_engine(place, self._selection.paths)
             elif place in self.inventory["nodes"]:
                 raise Unavailable(f"its node is down; start it: labkit nodes start {place}")
         return self._engines.get(place)
@@ -108,14 +110,14 @@ class _Targets:
 
         if place not in self._clusters:
             if place != LAB:
-                context = read_context(LabPaths.from_environment())
+                context = read_context(self._selection)
                 if context.server != place:
                     raise Unavailable(f"it is on {place}; select that cluster and try again")
                 self._clusters[place] = Cluster(KubeApi(context))
             elif self.inventory["cluster"]:
-                if lab_cluster() is None:
+                if lab_cluster(self._selection.paths) is None:
                     raise Unavailable("the cluster is stopped; start it: labkit kube start")
-                self._clusters[place] = lab_cluster()
+                self._clusters[place] = lab_cluster(self._selection.paths)
         return self._clusters.get(place)
 
     def has_name_of(self, entry: OwnershipEntry) -> bool:
@@ -165,11 +167,14 @@ def _inspect_on(engine: Engine, entry: OwnershipEntry) -> Mapping[str, Any]:
     return details if details and identity(kind, details) == entry.id else {}
 
 
-def existing(owner: str) -> list[OwnershipEntry]:
+def existing(owner: str, selection: Selection | None = None) -> list[OwnershipEntry]:
     """Return the owner's named objects that exist and can be reached."""
-    recorded = [e for e in record.entries(owner) if e.kind not in ("file", "image")]
+    selection = selection or Selection.from_environment()  # AMBIENT
+    recorded = [
+        e for e in record.entries(owner, selection.paths) if e.kind not in ("file", "image")
+    ]
     present = []
-    with closing(_Targets(recorded)) as targets:
+    with closing(_Targets(recorded, selection)) as targets:
         for entry in recorded:
             with suppress(LabkitError):
                 if not entry.detail.get("is_cache") and targets.inspect(entry):
@@ -177,10 +182,13 @@ def existing(owner: str) -> list[OwnershipEntry]:
     return present
 
 
-def missing(recorded: list[OwnershipEntry]) -> list[OwnershipEntry]:
+def missing(
+    recorded: list[OwnershipEntry], selection: Selection | None = None
+) -> list[OwnershipEntry]:
     """Return the entries whose objects are gone, and were not replaced by one of the same name."""
+    selection = selection or Selection.from_environment()  # AMBIENT
     gone = []
-    with closing(_Targets(recorded)) as targets:
+    with closing(_Targets(recorded, selection)) as targets:
         for entry in recorded:
             with suppress(LabkitError):  # what cannot be reached may exist
                 if not targets.has_name_of(entry):
@@ -188,17 +196,18 @@ def missing(recorded: list[OwnershipEntry]) -> list[OwnershipEntry]:
     return gone
 
 
-def fingerprint(owner: str) -> str:
+def fingerprint(owner: str, selection: Selection | None = None) -> str:
     """Return a value that changes when one of the owner's objects is changed or removed."""
-    recorded, states = record.entries(owner), []
-    with closing(_Targets(recorded)) as targets:
+    selection = selection or Selection.from_environment()  # AMBIENT
+    recorded, states = record.entries(owner, selection.paths), []
+    with closing(_Targets(recorded, selection)) as targets:
         for entry in recorded:
             try:
                 if details := targets.inspect(entry):
                     states.append([entry.id, _settings(details)])
             except LabkitError:
                 states.append([entry.id, ["unreachable"]])
-    text = json.dumps([states, files.changed_files(owner)], sort_keys=True)
+    text = json.dumps([states, files.changed_files(owner, selection.paths)], sort_keys=True)
     return hashlib.sha256(text.encode()).hexdigest()
 
 
@@ -219,6 +228,7 @@ def remove(
     restoring: bool = False,
     only: Callable[[OwnershipEntry], bool] | None = None,
     also: Sequence[OwnershipEntry] = (),
+    selection: Selection | None = None,
 ) -> Removal:
     """Remove what `owner`, or one of its steps, has recorded and `only` selects, and `also`.
 
@@ -227,11 +237,12 @@ def remove(
     With `restoring`, the work directory is only emptied, and the cluster is kept if the owner has
     changed neither its nodes nor its system objects.
     """
+    selection = selection or Selection.from_environment()  # AMBIENT
     finish_creations()
-    damage = record.damage(owner)
+    damage = record.damage(owner, selection.paths)
     warnings = [damage] if damage else []
-    recorded = [*record.entries(owner), *also]
-    recorded += _unfinished_swarms(recorded)
+    recorded = [*record.entries(owner, selection.paths), *also]
+    recorded += _unfinished_swarms(recorded, selection.paths)
     chosen = [e for e in recorded if step in (None, e.step) and (only is None or only(e))]
     changed = {entry.id for entry in recorded if entry.kind == "change"}
     spared = {"change"} if restoring else set()
@@ -248,7 +259,7 @@ def remove(
     ]
     if not chosen:
         return Removal([], warnings, [])
-    remover = _Remover(chosen, recorded, is_one_step=step is not None)
+    remover = _Remover(chosen, recorded, selection, is_one_step=step is not None)
     with closing(remover):
         remover.run()
     remover.clear_directories(remove=not restoring)
@@ -257,16 +268,18 @@ def remove(
     if remover.has_kept_cluster:
         remover.remaining += [entry for entry in chosen if entry.kind == "change"]
     remaining = {(entry.kind, entry.id, entry.name) for entry in remover.remaining}
-    record.forget(owner, [e for e in chosen if (e.kind, e.id, e.name) not in remaining])
+    record.forget(
+        owner, [e for e in chosen if (e.kind, e.id, e.name) not in remaining], selection.paths
+    )
     return remover.result
 
 
-def _unfinished_swarms(recorded: list[OwnershipEntry]) -> list[OwnershipEntry]:
+def _unfinished_swarms(recorded: list[OwnershipEntry], paths: LabPaths) -> list[OwnershipEntry]:
     """Return the entries that `swarm init` would have added, had it not been interrupted."""
     added = []
     for entry in recorded:
         if entry.detail.get("is_label"):
-            engine = node_engine(entry.place)
+            engine = node_engine(entry.place, paths)
             with closing(engine.client), suppress(LabkitError):
                 swarm = engine.send("GET", "/swarm")
                 if labels_of(swarm).get(VOLUME_LABEL) == entry.id:
@@ -278,9 +291,15 @@ class _Remover:
     """One removal. The cluster, the swarm and nodes go first, and take their objects along."""
 
     def __init__(
-        self, chosen: list[OwnershipEntry], recorded: list[OwnershipEntry], *, is_one_step: bool
+        self,
+        chosen: list[OwnershipEntry],
+        recorded: list[OwnershipEntry],
+        selection: Selection,
+        *,
+        is_one_step: bool,
     ) -> None:
-        self._targets = _Targets(chosen)
+        self._selection = selection
+        self._targets = _Targets(chosen, selection)
         self._chosen = chosen
         self._recorded = recorded
         self._is_one_step = is_one_step
@@ -305,7 +324,7 @@ class _Remover:
                         self._remove(entry, details)
                 if kind in ("cluster", "swarm", "node"):  # nodes were removed, or started
                     self._targets.close()
-                    self._targets = _Targets(self._chosen)
+                    self._targets = _Targets(self._chosen, self._selection)
             if kind == "service" and self._services:
                 wait_until(self._tasks_are_gone, _GONE_TIMEOUT_S, every_s=_POLL_S)
 
@@ -313,8 +332,10 @@ class _Remover:
         for entry in self._of_kind("directory"):
             with self._reporting(entry):
                 directory = Path(entry.name)
-                mounts = _mounts_in(directory)
-                files.clear_directory(entry, remove=remove, keep=mounts)
+                mounts = _mounts_in(directory, self._selection)
+                files.clear_directory(
+                    entry, remove=remove, keep=mounts, paths=self._selection.paths
+                )
                 for path, container in sorted(mounts.items()):
                     name = path.relative_to(directory.parent)
                     self.result.kept.append(f"kept {name}: container {container} mounts it")
@@ -358,11 +379,11 @@ class _Remover:
             lab.send("DELETE", f"/v1/boxes/{entry.id}")
         elif kind == "cluster":
             self._require_empty(lab.foreign_in_cluster(self._recorded))
-            with data.saving_cluster(entry.owner):
+            with data.saving_cluster(entry.owner, self._selection.paths):
                 lab.send("DELETE", "/v1/kube")
         elif kind == "swarm":
             self._require_empty(lab.foreign_in_swarm(self._recorded, details))
-            with data.saving(entry.owner, swarm=True):
+            with data.saving(entry.owner, self._selection.paths, swarm=True):
                 lab.send("DELETE", "/v1/swarm")
         elif kind in ("node", "membership"):
             members = [node["name"] for node in lab.swarm().get("nodes", ())]
@@ -371,7 +392,7 @@ class _Remover:
                 return
             if kind == "node":
                 self._require_empty(lab.foreign_on_node(self._recorded, entry.name))
-                with data.saving(entry.owner, nodes=[entry.name]):
+                with data.saving(entry.owner, self._selection.paths, nodes=[entry.name]):
                     lab.send("DELETE", "/v1/nodes", {"names": [entry.name]})
             else:
                 if details["ControlAvailable"]:  # of a second swarm in this lab
@@ -444,7 +465,7 @@ class _Remover:
         are_gone = True
         for place in ("default", *self._targets.inventory["running"]):
             with suppress(LabkitError):
-                engine = node_engine(place)
+                engine = node_engine(place, self._selection.paths)
                 with closing(engine.client):
                     for task in engine.list_all("container"):
                         if labels_of(task).get(SERVICE_LABEL) in self._services:
@@ -461,7 +482,11 @@ class _Remover:
                 here = [entry for entry in objects if entry.place == place]
                 try:
                     cluster = self._targets.cluster(place)
-                    removed, kept = remove_objects(cluster, here) if cluster else ([], [])
+                    removed, kept = (
+                        remove_objects(cluster, here, self._selection.paths)
+                        if cluster
+                        else ([], [])
+                    )
                 except LabkitError as error:
                     self.remaining += here
                     self.result.failed.append(f"{describe(here)} not removed: {error.message}")
@@ -472,13 +497,13 @@ class _Remover:
                     self.result.kept.append(f"kept {entry.name}: {reason}")
 
 
-def _mounts_in(directory: Path) -> dict[Path, str]:
+def _mounts_in(directory: Path, selection: Selection) -> dict[Path, str]:
     """Return the mounted paths at or below `directory`, each with the name of a container.
 
     Stopped containers count too. Those of an engine that does not answer cannot.
     """
     mounts, real = {}, directory.resolve()
-    for engine in _all_engines():
+    for engine in _all_engines(selection):
         with closing(engine.client), suppress(LabkitError):
             for container in engine.list_all("container"):
                 for mount in container.get("Mounts") or ():
@@ -491,13 +516,14 @@ def _mounts_in(directory: Path) -> dict[Path, str]:
     return mounts
 
 
-def _all_engines() -> Iterator[Engine]:
-    paths = LabPaths.from_environment()
+def _all_engines(selection: Selection) -> Iterator[Engine]:
+    paths = selection.paths
     if paths.host_data().exists() or (paths.home / DISK).exists():  # else the lab has never run
         with suppress(LabkitError):
             ensure_daemon(paths)
-            yield from map(node_engine, {"default", *Lab().inventory()["running"]})
+            for node in {"default", *Lab(paths).inventory()["running"]}:
+                yield node_engine(node, paths)
     with suppress(LabkitError):
-        selected = Engine(EngineApi.from_environment())
+        selected = Engine(EngineApi.selected(selection))
         if "://" in selected.place:
             yield selected

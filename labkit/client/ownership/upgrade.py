@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from labkit.records.labs.labs import current_lab
+from labkit.base.lab.paths import LabPaths
+from labkit.records.labs.labs import lab_at
 
 
-def upgrade_marker(text: str) -> str:
+def upgrade_marker(text: str, paths: LabPaths | None = None) -> str:
     """Return the file's text as `OWNER\\nDIRECTORY`, or "". 0.6.0 wrote only the owner."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     if not text or "\n" in text:
         return text
-    lab = current_lab()
+    lab = lab_at(paths)
     return f"{text}\n{(lab.directory if lab else Path()).resolve()}"

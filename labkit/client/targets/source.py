@@ -23,7 +23,7 @@ class PublicApiSource(LabClient):
     """
 
     def __init__(self, target: EngineTarget | ClusterTarget, routes: Mapping[str, Handler]) -> None:
-        super().__init__()
+        super().__init__(target.client.selection)
         self.target = target
         self._routes = routes
 

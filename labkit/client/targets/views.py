@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 from labkit.base.errors import InvalidParameter
 from labkit.client import LabClient
+from labkit.client.selection import Selection
 from labkit.client.targets.selection import (
     DEFAULT_NODE,
     ClusterTarget,
@@ -37,6 +38,7 @@ _LAB_CLUSTER_VIEWS = {
 }
 _DEFAULT_HOST_VIEWS = ("mounts",)
 """The views that labkitd supplies only for the default host's engine."""
+_DISPLAY_FLAGS = ("--still", "--dock")
 
 
 class ViewSource(NamedTuple):
@@ -47,33 +49,44 @@ class ViewSource(NamedTuple):
     note: str = ""
 
 
-def view_source(name: str, words: Sequence[str], lab: Callable[[], LabClient]) -> ViewSource:
+def view_source(
+    name: str,
+    words: Sequence[str],
+    lab: Callable[[], LabClient],
+    selection: Selection | None = None,
+) -> ViewSource:
     """Return the source of the view `name`. `lab` is called only if that is the lab.
 
     Raises NeedsLab if the selected engine or cluster cannot supply the view.
     """
+    selection = selection or Selection.from_environment()  # AMBIENT
     args = list(words)
-    operands = [word for word in args if word not in ("--still", "--dock")]
-    operation = f"the {name} view"
-    if name == "compose" and "-n" in operands:
-        cluster = other_cluster()
-        if cluster is None:
-            return ViewSource(lab(), args)
-        return ViewSource(cluster_source(cluster), args, _note(cluster, "sockets are not seen"))
-    if name in _CLUSTER_VIEWS or name in _LAB_CLUSTER_VIEWS:
-        cluster = other_cluster()
-        if cluster is None:
-            return ViewSource(lab(), args)
-        if name in _LAB_CLUSTER_VIEWS:
-            raise cluster.refusal(operation, _LAB_CLUSTER_VIEWS[name])
-        if "-n" not in args:
-            args += ["-n", cluster.client.context.namespace]
-        return ViewSource(cluster_source(cluster), args, _note(cluster, _CLUSTER_VIEWS[name]))
+    operands = [word for word in args if word not in _DISPLAY_FLAGS]
+    if name in _CLUSTER_VIEWS or name in _LAB_CLUSTER_VIEWS or (name == "compose" and "-n" in args):
+        cluster = other_cluster(selection)
+        return _cluster_view(name, args, cluster) if cluster else ViewSource(lab(), args)
     if name == "rollout":
-        return load_source(operands[0] if operands else "", lab)._replace(words=args)
+        service = operands[0] if operands else ""
+        return load_source(service, lab, selection=selection)._replace(words=args)
     if name == "raft" and any("=" not in word and not word.isdecimal() for word in operands):
         return ViewSource(lab(), args)  # a scenario or a file shows no engine's state
-    engine = selected_engine()
+    return _engine_view(name, args, selected_engine(selection), lab)
+
+
+def _cluster_view(name: str, args: list[str], cluster: ClusterTarget) -> ViewSource:
+    if name in _LAB_CLUSTER_VIEWS:
+        raise cluster.refusal(f"the {name} view", _LAB_CLUSTER_VIEWS[name])
+    if "-n" not in args:
+        args = [*args, "-n", cluster.client.context.namespace]
+    limitation = "sockets are not seen" if name == "compose" else _CLUSTER_VIEWS[name]
+    return ViewSource(cluster_source(cluster), args, _note(cluster, limitation))
+
+
+def _engine_view(
+    name: str, args: list[str], engine: EngineTarget, lab: Callable[[], LabClient]
+) -> ViewSource:
+    operands = [word for word in args if word not in _DISPLAY_FLAGS]
+    operation = f"the {name} view"
     if name == "layers" and engine.node == DEFAULT_NODE:
         from labkit.client.targets.layer_choice import choose_layers
 
@@ -101,7 +114,11 @@ def _note(target: EngineTarget | ClusterTarget, limitation: str) -> str:
 
 
 def load_source(
-    service: str, lab: Callable[[], LabClient], *, is_sending: bool = False
+    service: str,
+    lab: Callable[[], LabClient],
+    *,
+    is_sending: bool = False,
+    selection: Selection | None = None,
 ) -> ViewSource:
     """Return the source of load runs for `service/NAME`, `deployment/NAME`, a name or "".
 
@@ -109,14 +126,15 @@ def load_source(
     Without a kind, another engine takes precedence over another cluster, and both over the lab.
     With `is_sending`, another cluster needs the kind, so that no load reaches it by accident.
     """
+    selection = selection or Selection.from_environment()  # AMBIENT
     kind = service.rpartition("/")[0]
-    engine = selected_engine()
+    engine = selected_engine(selection)
     target: EngineTarget | ClusterTarget | None = None
     if not engine.node and kind in ("", "service", "compose"):
         target = engine
         engine.client.timeout_s = TIMEOUT_S
     elif kind not in ("service", "compose") and (kind or engine.node == DEFAULT_NODE):
-        target = other_cluster()
+        target = other_cluster(selection)
         if target is not None and is_sending and not kind:
             raise InvalidParameter(
                 f"'{service}' is ambiguous, because {target.description} is selected",

@@ -17,6 +17,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.lab.paths import LabPaths
 from labkit.base.output.listing import abbreviate
 from labkit.client.trash import notice
 from labkit.client.trash.files import FileTrash
@@ -43,10 +44,10 @@ def _stamp(status: os.stat_result) -> str:
 class Snapshot:
     """The copy of one work directory. Methods that write raise OSError."""
 
-    def __init__(self, directory: Path, identifier: str, owner: str) -> None:
+    def __init__(self, directory: Path, identifier: str, owner: str, paths: LabPaths) -> None:
         self._directory = directory
         self._owner = owner
-        self._trash = FileTrash.of(directory)
+        self._trash = FileTrash.of(directory, paths)
         self._root = self._trash.snapshots / identifier
         self._index = self._root / "index.json"
         self._running = self._root / "running"

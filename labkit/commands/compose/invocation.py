@@ -14,6 +14,7 @@ from labkit.base.errors import CommandError
 from labkit.base.files.text_files import SETTINGS_BYTES_MAX, read_stream
 from labkit.base.output.sanitize import for_terminal
 from labkit.base.types import JsonDict
+from labkit.base.variables import ENVIRONMENT
 from labkit.commands.compose import labels
 from labkit.commands.compose.output.progress import DONE, ProgressWriter
 from labkit.commands.compose.planning.observe import containers_of
@@ -67,7 +68,7 @@ class ComposeCall(Call):
         try:
             project = self._load()
         except ComposeFileError:
-            name = os.environ.get("COMPOSE_PROJECT_NAME", "")
+            name = os.getenv("COMPOSE_PROJECT_NAME", "")
             if not name:
                 raise
             return None, name
@@ -91,7 +92,7 @@ class ComposeCall(Call):
             )
         request = ProjectOptions(
             cwd=self.cwd,
-            environ=os.environ,
+            environ=ENVIRONMENT,
             files=files,
             stdin=stdin,
             project_name=options["project-name"] or None,
@@ -102,7 +103,7 @@ class ComposeCall(Call):
         try:
             loaded = reader(request)
         except ComposeFileError as error:
-            remembered = os.environ.get(CELL_VARIABLE) or None
+            remembered = os.getenv(CELL_VARIABLE) or None
             if remembered is None or files or _NO_FILE_MESSAGE not in error.message:
                 raise
             return reader(replace(request, files=["-"], stdin=remembered))
@@ -114,7 +115,7 @@ class ComposeCall(Call):
     def naming(self) -> partial[labels.Naming]:
         """The factory of a project's resource names; it respects `--compatibility`."""
         compatible = bool(self.options["compatibility"]) or is_true(
-            os.environ.get("COMPOSE_COMPATIBILITY")
+            os.getenv("COMPOSE_COMPATIBILITY")
         )
         return partial(labels.Naming, compatible=compatible)
 
@@ -174,7 +175,7 @@ class ComposeCall(Call):
         """
         if self.flags.given("remove-orphans"):
             return bool(self.flags["remove-orphans"])
-        return is_true(os.environ.get("COMPOSE_REMOVE_ORPHANS"))
+        return is_true(os.getenv("COMPOSE_REMOVE_ORPHANS"))
 
     def one_container(self, service: str, index: int = 0) -> Container:
         """Return the first running container of a service, or the replica with number `index`."""
@@ -218,7 +219,7 @@ class ComposeCall(Call):
         """The colour mode: always, never or auto."""
         if self.options["no-ansi"]:
             return "never"
-        given = "" if self.options.given("ansi") else os.environ.get("COMPOSE_ANSI", "")
+        given = "" if self.options.given("ansi") else os.getenv("COMPOSE_ANSI", "")
         return given or str(self.options["ansi"] or "auto")
 
     @property
@@ -239,7 +240,7 @@ class ComposeCall(Call):
         """The maximum number of parallel operations, or 0 for no limit."""
         given = self.options["parallel"]
         if not self.options.given("parallel"):
-            text = os.environ.get("COMPOSE_PARALLEL_LIMIT", "")
+            text = os.getenv("COMPOSE_PARALLEL_LIMIT", "")
             given = int(text) if text.isdecimal() else 0
         return max(0, int(given))
 

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError
-from labkit.base.lab.paths import LabPaths
 
 if TYPE_CHECKING:
     from labkit.client import Client
@@ -19,23 +17,6 @@ if TYPE_CHECKING:
 
 
 _TLS_FILES = ("tlscacert", "tlscert", "tlskey")
-
-
-@contextlib.contextmanager
-def config_override(options: Flags, cwd: Path) -> Iterator[None]:
-    """Apply `--config` for one command through DOCKER_CONFIG, which threads and helpers see too."""
-    if not options.given("config"):
-        yield
-        return
-    previous = os.environ.get("DOCKER_CONFIG")
-    os.environ["DOCKER_CONFIG"] = str(cwd / os.path.expanduser(options["config"]))
-    try:
-        yield
-    finally:
-        if previous is None:
-            del os.environ["DOCKER_CONFIG"]
-        else:
-            os.environ["DOCKER_CONFIG"] = previous
 
 
 def select_client(options: Flags, default: Client, cwd: Path) -> Client:
@@ -49,22 +30,29 @@ def select_client(options: Flags, default: Client, cwd: Path) -> Client:
     if not (host or context or has_tls_options or options.given("config")):
         return default
     from labkit.client import Client
-    from labkit.client.endpoint import resolve
 
-    endpoint = resolve(host=host, context=context)
+    selection = default.selection
+    if options.given("config"):
+        directory = cwd / os.path.expanduser(options["config"])
+        selection = selection.with_variables({"DOCKER_CONFIG": str(directory)})
+    endpoint = selection.endpoint(host=host, context=context)
     if has_tls_options:
-        endpoint = _with_tls(endpoint, options, cwd)
+        endpoint = _with_tls(endpoint, options, cwd, selection.engine.certificate_dir)
     if endpoint is not None:
-        return Client(endpoint.address, tls=endpoint.tls_context(), name=endpoint.context)
-    if not context:
-        return default if default.is_local_lab else Client()
-    return Client(f"unix://{LabPaths.from_environment().docker_socket}", name=context)
+        return Client(
+            selection, endpoint.address, tls=endpoint.tls_context(), name=endpoint.context
+        )
+    address = f"unix://{selection.paths.docker_socket}" if context else None
+    client = Client(selection, address, name=context or "")
+    if default.is_local_lab and not context:
+        client.wake = default.wake
+    return client
 
 
-def _with_tls(endpoint: Endpoint | None, options: Flags, cwd: Path) -> Endpoint | None:
+def _with_tls(
+    endpoint: Endpoint | None, options: Flags, cwd: Path, certificates: Path
+) -> Endpoint | None:
     """Return the endpoint with the TLS options applied over the environment's settings."""
-    from labkit.client.endpoint import certificate_dir
-
     was_secure = endpoint is not None and endpoint.uses_tls
     was_verified = was_secure and endpoint is not None and endpoint.verify
     verify = options["tlsverify"] if options.given("tlsverify") else was_verified
@@ -88,9 +76,13 @@ def _with_tls(endpoint: Endpoint | None, options: Flags, cwd: Path) -> Endpoint 
         )
     return replace(
         endpoint,
-        certificates=endpoint.certificates or certificate_dir(),
+        certificates=endpoint.certificates or certificates,
         verify=verify,
         ca_file=files.get("tlscacert"),
         cert_file=files.get("tlscert"),
         key_file=files.get("tlskey"),
     )
+
+
+def config_override(*_: object) -> contextlib.nullcontext[None]:  # AMBIENT
+    return contextlib.nullcontext()

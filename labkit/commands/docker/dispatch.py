@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.version import DOCKER_VERSION
-from labkit.commands.docker.connection import config_override, select_client
+from labkit.commands.docker.connection import select_client
 from labkit.commands.docker.swarm.routing import client_for
 from labkit.commands.docker.tables.build import BUILD_COMMANDS
 from labkit.commands.docker.tables.container import CONTAINER_COMMANDS
@@ -148,16 +148,15 @@ def _main(
         return 0
     if options["log-level"] not in _LOG_LEVELS:
         raise CommandError(f"Unable to parse logging level: {options['log-level']}")
-    with config_override(options, cwd):
-        client = select_client(options, client, cwd)
-        if args and args[0] in plugins:
-            return plugins[args[0]](args[1:], client=client, surface=surface, cwd=cwd)
-        if args[:1] == ["help"]:
-            return _help_topic(args[1:], client, surface, columns)
-        if not args:
-            surface.out(help_text(COMMANDS, "", None, columns))
-            return 0
-        return _dispatch(args, client, surface, cwd, columns)
+    client = select_client(options, client, cwd)
+    if args and args[0] in plugins:
+        return plugins[args[0]](args[1:], client=client, surface=surface, cwd=cwd)
+    if args[:1] == ["help"]:
+        return _help_topic(args[1:], client, surface, columns)
+    if not args:
+        surface.out(help_text(COMMANDS, "", None, columns))
+        return 0
+    return _dispatch(args, client, surface, cwd, columns)
 
 
 def _help_topic(args: Sequence[str], client: Client, surface: Surface, columns: int) -> int:

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.commands.docker.connection import config_override, select_client
+from labkit.commands.docker.connection import select_client
 from labkit.commands.docker.container.session import parse_detach_keys
 from labkit.commands.docker.dispatch import COMMANDS
 from labkit.commands.grammar.flags import FlagError, FlagHelp, Flags, parse_flags
@@ -48,8 +48,7 @@ def detach_keys(argv: Sequence[str], client: Client) -> bytes | None:
         if not isinstance(command, Command):
             return None
         flags, operands = parse_flags(command.table, rest, interspersed=command.interspersed)
-        with config_override(options, Path()):
-            client = select_client(options, client, Path())
+        client = select_client(options, client, Path())
         if operands and _is_interactive(command.path, flags, operands, client):
             return parse_detach_keys(flags["detach-keys"])
     except (FlagError, FlagHelp, CommandError, LabkitError, OSError):

@@ -18,6 +18,7 @@ from labkit.commands.grammar.flags import Flag, Flags, flag_usages, read_table
 
 if TYPE_CHECKING:
     from labkit.client import Client
+    from labkit.client.selection import Selection
     from labkit.commands.surface import Surface
 
 
@@ -68,6 +69,11 @@ class Call:
     client: Client
     surface: Surface
     cwd: Path
+
+    @property
+    def selection(self) -> Selection:
+        """The lab, the engine and the cluster that the command works on."""
+        return self.client.selection
 
     def run(self, package: str) -> int:
         """Import the handler from `package`, call it, and return the exit code."""

@@ -23,7 +23,7 @@ from labkit.commands.kubectl.discovery import Kind, ResourceRef, RestMapper
 from labkit.commands.kubectl.dry_run import DryRun
 
 if TYPE_CHECKING:
-    from labkit.base.lab.paths import LabPaths
+    from labkit.client.selection import Selection
     from labkit.commands.grammar.flags import Flags
     from labkit.commands.surface import Surface
 
@@ -39,7 +39,7 @@ class Call:
     """The arguments after `--`, or None if there was no `--`."""
     surface: Surface
     cwd: Path
-    paths: LabPaths
+    selection: Selection
     known: dict[Any, Any] = field(default_factory=dict)
     """The API clients that a notebook reuses between commands."""
     warnings: list[tuple[str, list[str]]] = field(default_factory=list)
@@ -60,16 +60,18 @@ class Call:
         if self.name.startswith("config "):
             user = ""  # there, --user is a field of the context being edited
         kube_context = read_context(
-            self.paths, config=config, context=context, user=user, overrides=self._overrides()
+            self.selection, config=config, context=context, user=user, overrides=self._overrides()
         )
-        if has_daemon_died(self.paths) and self._is_lab_server(kube_context.server):
-            ensure_daemon(self.paths)
+        if has_daemon_died(self.selection.paths) and self._is_lab_server(kube_context.server):
+            ensure_daemon(self.selection.paths)
         timeout_s = _request_timeout_s(self.flags["request-timeout"])
         if self.flags["v"]:
             from labkit.commands.kubectl.request_log import URL_LEVEL, LoggingClient
 
             if self.flags["v"] >= URL_LEVEL:
-                logging_client = LoggingClient(kube_context, None, timeout_s)
+                logging_client = LoggingClient(
+                    kube_context, None, timeout_s, selection=self.selection
+                )
                 logging_client.level, logging_client.print_line = self.flags["v"], self.warn
                 if previous := self.known.get(LoggingClient):
                     previous.close()
@@ -77,8 +79,9 @@ class Call:
                 return logging_client
         key = kube_context, timeout_s
         if key not in self.known:
-            self.known[key] = KubeClient(kube_context, None, timeout_s)
+            self.known[key] = KubeClient(kube_context, None, timeout_s, selection=self.selection)
         client: KubeClient = self.known[key]
+        client.selection = self.selection  # a notebook keeps the connection from cell to cell
         client.on_read = self._print_warnings
         return client
 
@@ -90,7 +93,7 @@ class Call:
     def _is_lab_server(self, server: str) -> bool:
         from labkit.client.targets.selection import is_lab_server
 
-        return is_lab_server(self.paths, server)
+        return is_lab_server(self.selection.paths, server)
 
     @cached_property
     def _obstacle(self) -> Obstacle | None:
@@ -98,7 +101,7 @@ class Call:
 
         if not self._is_lab_server(self.client.context.server):
             return None
-        with closing(LabApi(f"unix://{self.paths.lab_socket}")) as lab:
+        with closing(LabApi(self.selection)) as lab:
             return read_obstacle(partial(lab.json, "GET"))
 
     def _overrides(self) -> dict[str, Any]:

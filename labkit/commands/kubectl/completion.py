@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import LabkitError
 from labkit.client.kube import KubeClient
 from labkit.client.kubeconfig import read_context
+from labkit.client.selection import Selection
 from labkit.commands.grammar.completion import Completion
 from labkit.commands.grammar.flags import Flag, FlagError, FlagHelp, parse_flags
 from labkit.commands.grammar.tree import Command
@@ -40,13 +41,20 @@ _VALUES = {
 
 
 def complete(
-    words: Sequence[str], current: str, *, paths: LabPaths, known: dict[Any, Any] | None = None
+    words: Sequence[str],
+    current: str,
+    *,
+    selection: Selection | None = None,
+    paths: LabPaths | None = None,
+    known: dict[Any, Any] | None = None,
 ) -> list[Completion]:
     """Return the completions of `current`, or none if the cluster is unreachable."""
+    del paths  # AMBIENT
+    selection = selection or Selection.from_environment()  # AMBIENT
     try:
         return [
             candidate
-            for candidate in _candidates(words, current, paths, known)
+            for candidate in _candidates(words, current, selection, known)
             if _has_prefix(candidate, current)
         ]
     except (LabkitError, OSError):
@@ -58,7 +66,7 @@ def _has_prefix(candidate: Completion, current: str) -> bool:
 
 
 def _candidates(
-    args: Sequence[str], current: str, paths: LabPaths, clients: dict[Any, Any] | None
+    args: Sequence[str], current: str, selection: Selection, clients: dict[Any, Any] | None
 ) -> Iterator[Completion]:
     command, rest = _command(command_first(args))
     if command is None:
@@ -87,7 +95,7 @@ def _candidates(
         return
     if not rest:
         yield from _children(command.path)
-    cluster = _ClusterCompleter(rest, paths, clients)
+    cluster = _ClusterCompleter(rest, selection, clients)
     if pending_flag == "namespace":
         yield from cluster.names(cluster.kinds.find("namespaces"))
     elif pending_flag == "container":
@@ -120,12 +128,14 @@ def _command(args: Sequence[str]) -> tuple[Command | None, list[str]]:
 class _ClusterCompleter:
     """A source of completions that come from the API server."""
 
-    def __init__(self, words: Sequence[str], paths: LabPaths, known: dict[Any, Any] | None) -> None:
-        context = read_context(paths)
+    def __init__(
+        self, words: Sequence[str], selection: Selection, known: dict[Any, Any] | None
+    ) -> None:
+        context = read_context(selection)
         clients = known if known is not None else {}
         key = context, "completion"
         if key not in clients:
-            clients[key] = KubeClient(context, patience_s=_TIMEOUT_S)
+            clients[key] = KubeClient(context, patience_s=_TIMEOUT_S, selection=selection)
         self._client: KubeClient = clients[key]
         self.kinds = RestMapper(self._client)
         self._namespace = context.namespace

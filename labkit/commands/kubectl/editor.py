@@ -42,7 +42,7 @@ def edit_document(
     if call.flags["output"] not in ("yaml", "json"):
         raise CommandError("error: --output must be yaml or json")
     name = live["metadata"]["name"]
-    exam_step = os.environ.get(STEP_VARIABLE)
+    exam_step = os.getenv(STEP_VARIABLE)
 
     def save(text: str) -> str:
         nonlocal document
@@ -69,10 +69,10 @@ def edit_document(
 
     text = as_json(document) if call.flags["output"] == "json" else _HEADER + as_yaml(document)
     title = f"{kind.singular or kind.kind.lower()}-{name}"
-    kube_editor = os.environ.get("KUBE_EDITOR")
+    kube_editor = os.getenv("KUBE_EDITOR")
     if not kube_editor and call.surface.open_text(title, text, save):
         return
-    editor = kube_editor or os.environ.get("EDITOR")
+    editor = kube_editor or os.getenv("EDITOR")
     if not editor and not call.surface.is_terminal:
         raise CommandError(
             "error: no editor is available", hint="use kubectl patch, or apply a changed manifest"

@@ -31,7 +31,9 @@ def manifests(call: Call) -> Iterator[tuple[str, JsonDict]]:
             raise CommandError("error: only one of -f or -k can be specified")
         from labkit.client.kustomize import build
 
-        built = build(kustomize_dir, cwd=call.cwd, paths=call.paths, warn=call.surface.err)
+        built = build(
+            kustomize_dir, cwd=call.cwd, paths=call.selection.paths, warn=call.surface.err
+        )
         sources = [(kustomize_dir, built)]
     else:
         sources = (source for name in names for source in _read_sources(call, name))

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from itertools import takewhile
 from pathlib import Path
 
-from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.commands.lab.shell import run_shell
 from labkit.commands.surface import Surface
 from labkit.commands.terminal import TerminalSurface
@@ -34,12 +34,12 @@ def find_plugin(args: Sequence[str]) -> list[str]:
     return []
 
 
-def run_plugin(argv: Sequence[str], surface: Surface, paths: LabPaths) -> int:
+def run_plugin(argv: Sequence[str], surface: Surface, selection: Selection) -> int:
     """Run a plugin against the cluster that this kubectl uses, and return its exit code."""
-    kubeconfig = os.environ.get("KUBECONFIG") or str(paths.kubeconfig)
+    if not selection.kubeconfig:
+        selection = selection.with_variables({"KUBECONFIG": str(selection.paths.kubeconfig)})
     if isinstance(surface, TerminalSurface):
-        env = {**os.environ, "KUBECONFIG": kubeconfig}
-        code = subprocess.run(argv, env=env, check=False).returncode
+        code = subprocess.run(argv, env=selection.environment(), check=False).returncode
         return code if code >= 0 else 128 - code
-    script = f"KUBECONFIG={shlex.quote(kubeconfig)} exec {shlex.join(argv)}"
-    return run_shell(script, surface, stdin=surface.stdin.read() if surface.stdin else None)
+    stdin = surface.stdin.read() if surface.stdin else None
+    return run_shell(f"exec {shlex.join(argv)}", surface, stdin=stdin, selection=selection)

@@ -21,6 +21,7 @@ from urllib.parse import unquote
 
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import strip_ansi
+from labkit.base.variables import ENVIRONMENT
 from labkit.commands.lab.report import redact
 
 USER, HOST, DIRECTORY, _ADDRESS = "[user]", "[host]", "[directory]", "[address]"
@@ -47,8 +48,9 @@ _IPV4 = re.compile(r"(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}(?!\d)")
 class Anonymizer:
     """A mask for the names of the user and the machine, as they are when it is created."""
 
-    def __init__(self) -> None:
-        names = dict(identifying_names())
+    def __init__(self, paths: LabPaths | None = None) -> None:
+        paths = paths or LabPaths.from_environment()  # AMBIENT
+        names = dict(identifying_names(paths))
         # A path goes before the user's name in it, and a domain name before its first label.
         self._masks = {name: names[name] for name in sorted(names, key=len, reverse=True)}
         alternatives = "|".join(map(re.escape, self._masks)) or "(?!)"
@@ -80,16 +82,17 @@ def _mask_address(match: re.Match[str]) -> str:
     return match[0] if is_harmless else _ADDRESS
 
 
-def identifying_names() -> Iterator[tuple[str, str]]:
+def identifying_names(paths: LabPaths | None = None) -> Iterator[tuple[str, str]]:
     """Return each text that identifies the user or the machine, with its mask."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     impersonal = set(_IMPERSONAL)
     with suppress(OSError):  # a cloud image's user is `ubuntu`, and the report names the system
         impersonal.add(platform.freedesktop_os_release()["ID"])
-    return ((name, mask) for name, mask in _names() if name.lower() not in impersonal)
+    return ((name, mask) for name, mask in _names(paths) if name.lower() not in impersonal)
 
 
-def _names() -> Iterator[tuple[str, str]]:
-    directories = [sys.prefix, tempfile.gettempdir(), str(LabPaths.from_environment().own.home)]
+def _names(paths: LabPaths) -> Iterator[tuple[str, str]]:
+    directories = [sys.prefix, tempfile.gettempdir(), str(paths.own.home)]
     with suppress(OSError):  # the current directory was removed
         directories.append(os.getcwd())
     for directory in directories:
@@ -101,7 +104,7 @@ def _names() -> Iterator[tuple[str, str]]:
     yield "~", "~"
     yield Path(home).name, USER
     for variable in ("USER", "LOGNAME", "SUDO_USER", "JUPYTERHUB_USER"):
-        yield os.environ.get(variable, ""), USER
+        yield os.getenv(variable, ""), USER
     with suppress(KeyError):  # a container's user may have no entry
         account = pwd.getpwuid(os.getuid())
         yield account.pw_name, USER
@@ -111,8 +114,8 @@ def _names() -> Iterator[tuple[str, str]]:
     for name in (hostname, hostname.partition(".")[0]):
         yield name, HOST
         yield name.lower(), HOST
-    for variable in filter(_SERVER_SETTINGS.fullmatch, os.environ):
-        for url in os.environ[variable].split(","):
+    for variable in filter(_SERVER_SETTINGS.fullmatch, ENVIRONMENT):
+        for url in ENVIRONMENT[variable].split(","):
             yield from _names_in_url(url.strip())
 
 

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 from labkit.base.errors import InvalidParameter
 from labkit.base.output.sanitize import for_terminal
 from labkit.base.types import JsonDict
+from labkit.client.selection import Selection
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.surface import Table
@@ -69,7 +70,7 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "
         raise InvalidParameter(
             "missing command after --", hint=f"{prog} capture web -- docker exec web ping -c 1 db"
         )
-    _require_lab(operands[0], f"{prog} capture")
+    _require_lab(operands[0], f"{prog} capture", lab.selection)
     seconds, pcap_path = flags["seconds"], flags["write"]
     if not flags.given("seconds"):
         seconds = _SECONDS if surface.interactive else _SECONDS_UNATTENDED
@@ -88,7 +89,9 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "
         code = 0
         try:
             if command:
-                code = run_during_capture(command, surface, is_quiet=pcap_path == "-")
+                code = run_during_capture(
+                    command, surface, is_quiet=pcap_path == "-", selection=lab.selection
+                )
                 recording.stop()
                 recording.fetch()
                 if pcap_path != "-":
@@ -105,13 +108,13 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "
     return code
 
 
-def _require_lab(target: str, operation: str) -> None:
+def _require_lab(target: str, operation: str, selection: Selection) -> None:
     """Raise NeedsLab if the pods or containers to capture are not the lab's."""
     from labkit.client.targets.selection import other_cluster, require_lab_engine
 
     if target != "pods":
-        require_lab_engine(operation)
-    elif cluster := other_cluster():
+        require_lab_engine(operation, selection=selection)
+    elif cluster := other_cluster(selection):
         raise cluster.refusal(operation, "the lab's network")
 
 
@@ -132,7 +135,13 @@ class _StderrSink:
         self.out_bytes = self.err_bytes = surface.err_bytes
 
 
-def run_during_capture(command: Sequence[str], surface: Surface, *, is_quiet: bool = False) -> int:
+def run_during_capture(
+    command: Sequence[str],
+    surface: Surface,
+    *,
+    is_quiet: bool = False,
+    selection: Selection | None = None,
+) -> int:
     """Run a command during a capture and forward its output.
 
     If the rows are being assigned to a variable, only stderr is forwarded.
@@ -140,12 +149,13 @@ def run_during_capture(command: Sequence[str], surface: Surface, *, is_quiet: bo
     from labkit.commands.lab.shell import run_shell
     from labkit.commands.surface import BufferSurface
 
+    selection = selection or Selection.from_environment()  # AMBIENT
     if is_quiet:
-        return run_shell(shlex.join(command), _StderrSink(surface))
+        return run_shell(shlex.join(command), _StderrSink(surface), selection=selection)
     if not surface.keep:
-        return run_shell(shlex.join(command), surface)
+        return run_shell(shlex.join(command), surface, selection=selection)
     buffer = BufferSurface()
-    code = run_shell(shlex.join(command), buffer)
+    code = run_shell(shlex.join(command), buffer, selection=selection)
     if buffer.stderr:
         surface.err(buffer.stderr)
     return code

@@ -15,7 +15,7 @@ from shlex import quote
 from labkit.base.files.stored_file import replace_file
 from labkit.base.kubeapi.programs import TERMINAL_SCRIPTS, program_search_path, tools_directory
 from labkit.base.lab.paths import LabPaths
-from labkit.client.endpoint import IMPLICIT_HOST_VARIABLE
+from labkit.client.selection import IMPLICIT_HOST_VARIABLE
 from labkit.commands.lab.shell import exec_line, exec_python
 from labkit.records.exam_journal import JOURNAL, marker_file
 
@@ -23,9 +23,10 @@ _RUN_INSTALLED = "from labkit import cli; sys.exit(cli.run_installed(sys.argv[1]
 _NO_HELM = "echo 'helm is not installed: labkit tools install helm' >&2; exit 127\n"
 
 
-def write_scripts(parent: Path, *, hides_installed: bool) -> Path:
+def write_scripts(parent: Path, *, hides_installed: bool, paths: LabPaths | None = None) -> Path:
     """Write the scripts into a directory below `parent`, and return that. Raises OSError."""
-    own_run = quote(str(LabPaths.from_environment().own.run))
+    paths = paths or LabPaths.from_environment()  # AMBIENT
+    own_run = quote(str(paths.own.run))
     # Without a cluster the real kubectl would dial localhost. labkit's resumes or starts one.
     use_lab = (
         f'own={own_run}; config="${{LABKIT_RUN:-$own}}/kubeconfig"\n'
@@ -39,7 +40,7 @@ def write_scripts(parent: Path, *, hides_installed: bool) -> Path:
         '[ "$DOCKER_BUILDKIT" != 0 ] && chosen=\n'
     )
     # In an exam, labkit's clients run, because those are what the replay has.
-    marker = quote(str(marker_file()))
+    marker = quote(str(marker_file(paths)))
     in_exam = f'[ -e {marker} ] && [ -e "$(cat {marker})/{JOURNAL}" ] && '
     texts = {"labkit": exec_line("labkit")}
     for name, setup, server in (

@@ -45,15 +45,15 @@ def fetch_from_course(client: Client, image: LockedImage, surface: Surface) -> b
     return False
 
 
-def _require_network() -> None:
-    if start_option(LabPaths.from_environment(), "LABKIT_OFFLINE") not in ("", "0", "images"):
+def _require_network(paths: LabPaths) -> None:
+    if start_option(paths, "LABKIT_OFFLINE") not in ("", "0", "images"):
         raise Unavailable("this lab was started with --offline")
 
 
-def _pull(_client: Client, mirror: str, image: LockedImage, surface: Surface) -> None:
-    _require_network()
+def _pull(client: Client, mirror: str, image: LockedImage, surface: Surface) -> None:
+    _require_network(client.selection.paths)
     query = {"name": str(image.by_digest), "mirror": mirror}
-    with closing(LabClient(timeout_s=None)) as lab:
+    with closing(LabClient(client.selection, timeout_s=None)) as lab:
         show_progress(lab.stream("POST", "/v1/images/pull-mirrored", query=query), surface)
 
 
@@ -65,8 +65,8 @@ def _load(client: Client, bundle: str, image: LockedImage, surface: Surface) -> 
     if bundle.startswith("/"):
         load_bundled_image(client, Path(bundle), image.by_digest, architecture)
     else:
-        with locked(_downloads()):
-            path = _download_once(bundle, surface)
+        with locked(_downloads(client.selection.paths)):
+            path = _download_once(bundle, surface, client.selection.paths)
             try:
                 load_bundled_image(client, path, image.by_digest, architecture)
             except InvalidParameter:
@@ -75,17 +75,17 @@ def _load(client: Client, bundle: str, image: LockedImage, surface: Surface) -> 
     client.request("GET", f"/images/{image.by_digest.familiar}/json")  # the engine's verdict
 
 
-def _downloads() -> Path:
-    return LabPaths.from_environment().own.home / "image-cache" / "bundles"
+def _downloads(paths: LabPaths) -> Path:
+    return paths.own.home / "image-cache" / "bundles"
 
 
-def _download_once(url: str, surface: Surface) -> Path:
+def _download_once(url: str, surface: Surface, paths: LabPaths) -> Path:
     """Return a copy of a bundle, which is downloaded again after the lock has changed."""
     from labkit.base.network.download import download
 
     url_key = hashlib.sha256(url.encode()).hexdigest()[:16]
     lock_key = hashlib.sha256(course_lock().read_bytes()).hexdigest()[:16]
-    path = _downloads() / f"{url_key}-{lock_key}.tar"
+    path = _downloads(paths) / f"{url_key}-{lock_key}.tar"
     if path.exists():
         return path
 
@@ -93,7 +93,7 @@ def _download_once(url: str, surface: Surface) -> Path:
         detail = {"current": size}
         surface.progress({"id": "bundle", "status": "Downloading", "progressDetail": detail})
 
-    _require_network()
+    _require_network(paths)
     surface.out("Downloading the course's bundle, which has the images of all chapters.\n")
     path.parent.mkdir(exist_ok=True)
     partial = path.with_suffix(".part")  # not `replacing`: an interrupted download is resumed
@@ -104,11 +104,12 @@ def _download_once(url: str, surface: Surface) -> Path:
     return partial.rename(path)
 
 
-def remove_downloaded_bundles() -> int:
+def remove_downloaded_bundles(paths: LabPaths | None = None) -> int:
     """Delete the copies of courses' bundles, and return their size in bytes."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     freed_bytes = 0
-    with locked(_downloads()):
-        for path in list(_downloads().glob("*")):
+    with locked(_downloads(paths)):
+        for path in list(_downloads(paths).glob("*")):
             freed_bytes += path.stat().st_size
             path.unlink()
     return freed_bytes

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import json
-import os
 import shlex
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, Unavailable
-from labkit.base.lab.paths import LabPaths
 from labkit.base.lab.start_options import record_start_options
+from labkit.client.selection import Selection
 from labkit.commands.grammar.dispatch import dispatch, one_of
 from labkit.commands.grammar.flags import Validators
 from labkit.commands.grammar.tree import Call, Command, Tree
@@ -148,14 +147,16 @@ _VALIDATORS: Validators = {
 }
 
 
-def main(words: Sequence[str], surface: Surface | None = None) -> int:
+def main(
+    words: Sequence[str], surface: Surface | None = None, selection: Selection | None = None
+) -> int:
     """Run `labkit WORDS`; only a command that needs the daemon starts it. Raises LabkitError."""
     from labkit.client import LabClient, ensure_daemon
     from labkit.commands.terminal import TerminalSurface
 
-    paths = LabPaths.from_environment()
-    lab = LabClient(f"unix://{paths.lab_socket}")
-    lab.wake = lambda: ensure_daemon(paths)
+    selection = selection or Selection.from_environment()
+    lab = LabClient(selection)
+    lab.wake = lambda: ensure_daemon(selection.paths)
     return dispatch(
         TABLE, words, lab, surface or TerminalSurface(), _VALIDATORS, package=__package__, misuse=2
     )
@@ -166,18 +167,20 @@ def up(call: Call) -> None:
     from labkit.client import ensure_daemon, is_daemon_running
     from labkit.commands.lab.restart import stop_if_outdated
 
-    flags = call.flags
-    if notice := stop_if_outdated(LabPaths.from_environment()):
+    flags, paths = call.flags, call.selection.paths
+    if notice := stop_if_outdated(paths):
         call.surface.out(f"labkit: {notice}\n")
     # The daemon reads these settings from its environment.
-    for name in ("kernel", "userns-remap", "publish-on"):
-        if flags[name]:
-            os.environ[f"LABKIT_{name.upper().replace('-', '_')}"] = flags[name]
+    settings = {
+        f"LABKIT_{name.upper().replace('-', '_')}": flags[name]
+        for name in ("kernel", "userns-remap", "publish-on")
+        if flags[name]
+    }
     if flags["offline"]:
-        os.environ["LABKIT_OFFLINE"] = "1"
+        settings["LABKIT_OFFLINE"] = "1"
     options = [f"--{name}={flags[name]}" for name in ("group", "mode") if flags[name]]
-    was_running = is_daemon_running(LabPaths.from_environment())
-    paths = ensure_daemon(LabPaths.from_environment(), options=options)
+    was_running = is_daemon_running(paths)
+    ensure_daemon(paths, options=options, settings=settings)
     try:
         lab_status = call.client.json("GET", "/v1/status")
     except Unavailable:
@@ -198,7 +201,7 @@ def up(call: Call) -> None:
             hint=f"labkit down && labkit up --kernel {shlex.quote(flags['kernel'])}",
         )
     if not was_running:
-        record_start_options(paths, flags["mode"])
+        record_start_options(paths, flags["mode"], settings)
     lines = [f"labkit is up ({_mode(lab_status)}, pid {lab_status['pid']})."]
     lines += [f"  note: {warning}" for warning in lab_status.get("warnings", ())]
     if not call.surface.is_cell:
@@ -216,14 +219,14 @@ def down(call: Call) -> None:
     """Run `labkit down`: stop all containers and the daemon."""
     from labkit.commands.lab.reset import stop_labs
 
-    call.surface.out(stop_labs(LabPaths.from_environment()))
+    call.surface.out(stop_labs(call.selection.paths))
 
 
 def reset(call: Call) -> int:
     """Run `labkit reset`: delete the lab's data. Return 1 if the user declines."""
     from labkit.commands.lab.reset import plan_reset
 
-    warning, perform = plan_reset(LabPaths.from_environment(), list(call.args))
+    warning, perform = plan_reset(call.selection.paths, list(call.args))
     command = shlex.join(["labkit", "reset", "--force", *call.args])
     refusal = CommandError(f"nothing was removed. {warning}", hint=f"to confirm: {command}")
     if not confirm(call, f"{warning}\nContinue?", refusal):
@@ -247,7 +250,7 @@ def status(call: Call) -> int:
     from labkit.client.version_skew import find_version_skew
     from labkit.commands.lab.lab_list import format_disk, format_labs, list_labs
 
-    paths = LabPaths.from_environment()
+    paths = call.selection.paths
     # A busy lab is slow to answer; a stopped one refuses the connection at once.
     running = is_daemon_running(paths, timeout_s=20)
     lab_status: dict[str, Any] = {"running": running, "home": str(paths.home)}

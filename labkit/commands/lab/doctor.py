@@ -12,6 +12,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.base.version import __version__
 from labkit.client import LabClient, ensure_daemon
 from labkit.client.daemon_log import last_error
+from labkit.client.selection import Selection
 from labkit.client.version_skew import VersionSkew
 from labkit.commands.lab.restart import current_findings
 
@@ -20,7 +21,7 @@ def diagnose(paths: LabPaths) -> list[dict[str, Any]]:
     """Start the lab and return its findings; if it fails, the machine's and the reason."""
     python = f"Python {platform.python_version()} on {sys.platform} {platform.machine()}"
     version = _finding("labkit", f"{__version__}, {python}")
-    lab = LabClient(f"unix://{paths.lab_socket}")
+    lab = LabClient(Selection(paths))
     has_started = False
     try:
         ensure_daemon(paths)

@@ -7,10 +7,10 @@ import time
 from labkit.base.errors import CommandError
 from labkit.base.kubeapi.conditions import is_condition_true
 from labkit.base.kubeapi.gateway_api import CONTROLLER_NAME, GATEWAY_GROUP, GATEWAY_RESOURCES
-from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.client.kube_api import KubeApi, KubeError
 from labkit.client.kubeconfig import read_context
+from labkit.client.selection import Selection
 from labkit.commands.lab.gateway_crds import APPROVAL, definitions
 
 GATEWAY_CLASS = "nginx"
@@ -21,13 +21,16 @@ _TIMEOUT_S = 60.0
 _POLL_S = 0.1
 
 
-def enable(kubeconfig: str, *, is_upstream: bool = False) -> list[str]:
+def enable(
+    kubeconfig: str, *, is_upstream: bool = False, selection: Selection | None = None
+) -> list[str]:
     """Install what is missing, and return the names of the CRDs that are not the lab's own.
 
     The objects belong to the cluster and to no chapter, so the client records no owner. Raises
     CommandError.
     """
-    api = KubeApi(read_context(LabPaths.from_environment(), config=kubeconfig))
+    selection = selection or Selection.from_environment()  # AMBIENT
+    api = KubeApi(read_context(selection, config=kubeconfig))
     try:
         foreign = []
         installed = []

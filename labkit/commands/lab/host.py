@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from typing import IO, TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.commands.surface import Surface
 
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ def execute(
     the command, so an interrupt does too.
     """
     node, argv = split_node(argv)
-    environment = {"PATH": _PATH, "TERM": "dumb", "LANG": os.environ.get("LANG", "C.UTF-8")}
+    environment = {"PATH": _PATH, "TERM": "dumb", "LANG": os.getenv("LANG", "C.UTF-8")}
     body = {
         "argv": list(argv),
         "env": environment,
@@ -78,8 +78,8 @@ def _run_with_tty(lab: LabClient, argv: Sequence[str], surface: Surface) -> int:
     """Run a command, or a shell, connected to this process's terminal."""
     node, command = split_node(argv)
     environment = {
-        "TERM": os.environ.get("TERM", "xterm"),
-        "LANG": os.environ.get("LANG", "C.UTF-8"),
+        "TERM": os.getenv("TERM", "xterm"),
+        "LANG": os.getenv("LANG", "C.UTF-8"),
         "PS1": f"root@{node or 'lab-host'}:$PWD# ",
         "HISTFILE": "",  # the lab host's /root is the machine's
     }
@@ -149,15 +149,15 @@ def main(argv: Sequence[str]) -> int:
         )
         TerminalSurface().out(usage)
         return 0 if argv else 1
-    return run_on_host(LabPaths.from_environment(), argv)
+    return run_on_host(Selection.from_environment(), argv)
 
 
-def run_on_host(paths: LabPaths, argv: Sequence[str]) -> int:
+def run_on_host(selection: Selection, argv: Sequence[str]) -> int:
     """Run a command on the lab host with this process's streams and return its exit code."""
     from labkit.client import LabClient, ensure_daemon
 
-    lab = LabClient(f"unix://{paths.lab_socket}")
-    lab.wake = lambda: ensure_daemon(paths)
+    lab = LabClient(selection)
+    lab.wake = lambda: ensure_daemon(selection.paths)
     return run_in_terminal(lab, argv)
 
 

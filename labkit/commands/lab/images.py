@@ -8,13 +8,14 @@ import subprocess
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.files.disk_space import has_room
-from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.output_file import output_file, validate_output_path
@@ -123,14 +124,15 @@ TABLE = Tree(
 )
 
 
-def main(argv: Sequence[str], paths: LabPaths | None = None) -> int:
+def main(argv: Sequence[str], selection: Selection | None = None) -> int:
     """Run one command; the exit status is returned. Raises LabkitError."""
     from labkit.client import LabClient, ensure_daemon
     from labkit.commands.terminal import TerminalSurface
 
-    paths = paths or LabPaths.from_environment()
+    selection = selection or Selection.from_environment()
     if argv[:1] == ["prune"]:
-        paths = paths.own
+        selection = selection.in_lab(selection.paths.own)
+    paths = selection.paths
     if argv[:1] == ["serve"]:
         argv = [
             "serve",
@@ -138,7 +140,7 @@ def main(argv: Sequence[str], paths: LabPaths | None = None) -> int:
             str(paths.own.home / "registry"),
             *argv[1:],
         ]  # a later --root overrides this one
-    client = LabClient(f"unix://{paths.lab_socket}", timeout_s=None)
+    client = LabClient(selection, timeout_s=None)
     client.wake = lambda: ensure_daemon(paths)
     return dispatch(TABLE, argv, client, TerminalSurface(), package=__package__, misuse=2)
 
@@ -165,7 +167,7 @@ def serve(call: Call) -> int:
     same flags.
     """
     if call.flags["mirror"] or call.flags["lock"]:
-        status = _fill_mirror(call.flags["root"], _lock_path(call))
+        status = _fill_mirror(call.flags["root"], _lock_path(call), call.selection)
         if status:
             return status
     options: list[str] = []
@@ -182,13 +184,13 @@ def serve(call: Call) -> int:
     return os.execv(sys.executable, program)
 
 
-def _fill_mirror(root: str, lock_path: Path) -> int:
+def _fill_mirror(root: str, lock_path: Path, selection: Selection) -> int:
     from labkit.commands.docker.registry.credentials import INDEX_SERVER, credentials_for
 
     read_lock(lock_path)  # reports a broken lock with its hint
     credentials = None
     try:
-        credentials = credentials_for(INDEX_SERVER)
+        credentials = credentials_for(INDEX_SERVER, selection)
     except CommandError as error:
         print(f"Copying without a login: {error.message}", file=sys.stderr)
     login = json.dumps(credentials.fields() if credentials else {})
@@ -208,7 +210,8 @@ def fetch(call: Call) -> None:
     images, output = read_lock(_lock_path(call)), call.flags["output"]
     if output:
         validate_output_path(Path(output))  # before anything is pulled
-    with closing(Client(f"unix://{ensure_daemon().docker_socket}")) as docker:
+    with closing(Client.of_lab(call.selection)) as docker:
+        ensure_daemon(call.selection.paths)
         failed = fetch_course(docker, images, call.surface)
     if failed:
         unwritten = f"; {output} was not written" if output else ""
@@ -245,12 +248,12 @@ def prune(call: Call) -> None:
     from labkit.client.storage import run_action
     from labkit.commands.lab.course_sources import remove_downloaded_bundles
 
-    paths = LabPaths.from_environment()
+    paths = call.selection.paths
     if has_room(paths.own.home):  # in a kernel of its own, only the daemon knows what it uses
         freed_bytes = call.client.json("POST", "/v1/images/cache/prune")["freed_bytes"]
     else:
         freed_bytes = run_action(paths, "prune")
-    freed_bytes += remove_downloaded_bundles()
+    freed_bytes += remove_downloaded_bundles(paths)
     call.surface.out(
         f"Total reclaimed space: {format_size(freed_bytes)}\n"
         "Images stay while a lab has them, also one in the trash.\n"
@@ -280,8 +283,8 @@ def bundle(call: Call) -> int:
     target = Path(call.flags["output"])
     validate_output_path(target)  # before anything is pulled
     names = call.args or call.client.json("GET", "/v1/images/catalog")["bundle"]
-    docker = Client(f"unix://{LabPaths.from_environment().docker_socket}")
-    docker.wake = ensure_daemon
+    docker = Client.of_lab(call.selection)
+    docker.wake = partial(ensure_daemon, call.selection.paths)
     available = [name for name in names if _ensure_image(docker, name, call.surface)]
     if not available:
         raise CommandError("none of these images is available; nothing was written")

@@ -115,7 +115,11 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "lab
     from labkit.client.targets.selection import other_cluster
 
     with contextlib.suppress(CommandError):  # these commands need no valid kubeconfig
-        if words and not {"-h", "--help"} & set(words) and (cluster := other_cluster()):
+        if (
+            words
+            and not {"-h", "--help"} & set(words)
+            and (cluster := other_cluster(lab.selection))
+        ):
             surface.err(
                 f"note: {prog} acts on the lab's cluster, but kubectl uses {cluster.description}\n"
             )
@@ -148,7 +152,7 @@ def start(call: Call) -> None:
 
 def _binaries_request(directory: str) -> dict[str, str]:
     """Return where the daemon, whose PATH and working directory differ, looks for the programs."""
-    if directory := directory or os.environ.get(DIRECTORY_VARIABLE, ""):
+    if directory := directory or os.getenv(DIRECTORY_VARIABLE, ""):
         return {"directory": os.path.abspath(os.path.expanduser(directory))}
     return {"search_path": program_search_path()}
 
@@ -179,7 +183,7 @@ def service(call: Call) -> None:
     namespace, _, name = call.args[0].rpartition("/")
     for url in service_urls(call.client, namespace or call.flags["namespace"], name):
         call.surface.out(f"{url}\n")
-        link_urls(call.surface, [url])
+        link_urls(call.surface, [url], call.selection.paths)
 
 
 def docker_env(call: Call) -> None:
@@ -206,10 +210,10 @@ def dashboard(call: Call) -> None:
     from labkit.commands.lab.locked_images import prefer_locked
 
     _running(call.client)
-    prefer_locked(IMAGE)
+    prefer_locked(IMAGE, call.selection)
     url = start(call.client)
     call.surface.out(f"{url}\n")
-    link_urls(call.surface, [url])
+    link_urls(call.surface, [url], call.selection.paths)
     call.surface.out(f"Sign in with a token:  kubectl -n {NAME} create token admin-user\n")
 
 
@@ -218,7 +222,9 @@ def gateway(call: Call) -> None:
     from labkit.commands.lab.gateway import GATEWAY_CLASS, enable
 
     cluster = _running(call.client)
-    if foreign := enable(cluster["kubeconfig"], is_upstream="upstream" in cluster):
+    if foreign := enable(
+        cluster["kubeconfig"], is_upstream="upstream" in cluster, selection=call.selection
+    ):
         call.surface.out(f"Kept the definitions that were installed: {', '.join(foreign)}\n")
     call.surface.out(f"The Gateway API is enabled. Use gatewayClassName: {GATEWAY_CLASS}\n")
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextlib import closing, suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from labkit.base.dockerapi.image_reference import Reference, parse
@@ -12,10 +13,10 @@ from labkit.base.dockerapi.labels import STAND_IN_LABEL
 from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import CommandError, LabkitError, NotFound, Unavailable
 from labkit.base.files.stored_file import replace_file
-from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
-from labkit.client import Client, LabClient, ensure_daemon, ownership
+from labkit.client import Client, LabClient, ensure_daemon
 from labkit.client.packages import cache_packages
+from labkit.client.selection import Selection
 from labkit.commands.docker.image.manage import pull_image
 from labkit.commands.docker.registry.credentials import auth_header
 from labkit.commands.lab.course_sources import fetch_from_course
@@ -28,7 +29,7 @@ from labkit.records.course.image_lock import (
     lock_key,
     read_lock,
 )
-from labkit.records.labs.labs import current_lab
+from labkit.records.labs.labs import lab_at
 
 
 def fetch_image(
@@ -44,7 +45,7 @@ def fetch_image(
     if lock is None:
         lock = read_lock(course_lock())
     image = find_locked(lock, name)
-    if current_lab() is None:
+    if lab_at(client.selection.paths) is None:
         _download(client, name, image, surface)
     elif not _restore(client, name, image):
         _download(client, name, image, surface)
@@ -52,14 +53,14 @@ def fetch_image(
     return True
 
 
-def prefer_locked(name: str) -> None:
+def prefer_locked(name: str, selection: Selection | None = None) -> None:
     """Fetch an image that labkit is about to run into the lab, without output.
 
     After a failure, whatever runs the image pulls it by its name and reports the reason.
     """
-    address = f"unix://{LabPaths.from_environment().docker_socket}"
-    with ownership.acting_for(None), closing(Client(address)) as client, suppress(LabkitError):
-        client.wake = ensure_daemon
+    selection = selection or Selection.from_environment()  # AMBIENT
+    with closing(Client.of_lab(selection.acting_for(None))) as client, suppress(LabkitError):
+        client.wake = partial(ensure_daemon, selection.paths)
         fetch_image(client, name, BufferSurface())
 
 
@@ -89,7 +90,7 @@ def _restore(client: Client, name: str, image: LockedImage | None) -> bool:
 
 def _ask_cache(client: Client, operation: str, name: str) -> JsonDict:
     if client.is_local_lab:
-        with closing(LabClient(timeout_s=None)) as lab:
+        with closing(LabClient(client.selection, timeout_s=None)) as lab:
             return dict(lab.json("POST", f"/v1/images/cache/{operation}", query={"name": name}))
     return {}
 
@@ -207,7 +208,7 @@ def renew_lock(lab: Client, path: Path, names: list[str], surface: Surface) -> N
     """
     lock = read_lock(path) if path.exists() or not names else {}
     for name in [lock_key(name) for name in names or lock]:
-        headers = auth_header(parse(name).domain)
+        headers = auth_header(parse(name).domain, lab.selection)
         release = lab.request("GET", "/v1/images/release", query={"of": name}, headers=headers)
         previous = lock.get(name, LockedImage(name, "", ""))
         image = lock[name] = replace(previous, **release.json())

@@ -7,6 +7,7 @@ import sys
 from collections.abc import Callable, Sequence
 
 from labkit.base.errors import CommandError, LabkitError
+from labkit.client.selection import Selection
 from labkit.commands.grammar.flags import FlagError, FlagHelp, parse_flags, read_table
 
 _SAME_IN_KUBE = ("dashboard", "delete", "docker-env", "ip", "service", "status", "stop")
@@ -110,7 +111,7 @@ def main(program: str, args: Sequence[str], run: Callable[[Sequence[str]], int])
 
     try:
         if program == "docker-machine" and list(args[:1]) == ["ip"]:
-            print(_machine_address(args[1] if len(args) > 1 else ""))
+            print(_machine_address(args[1] if len(args) > 1 else "", Selection.from_environment()))
             return 0
         argv, ignored = translate(program, args)
     except LabkitError as error:
@@ -123,13 +124,14 @@ def main(program: str, args: Sequence[str], run: Callable[[Sequence[str]], int])
     return run(argv)
 
 
-def _machine_address(name: str) -> str:
+def _machine_address(name: str, selection: Selection) -> str:
     """Return a node's address; the default machine's ports are published on this machine."""
     from labkit.client import LabClient, ensure_daemon
 
     if name in ("", "default"):
         return "127.0.0.1"
-    for node in LabClient(f"unix://{ensure_daemon().lab_socket}").json("GET", "/v1/nodes"):
+    ensure_daemon(selection.paths)
+    for node in LabClient(selection).json("GET", "/v1/nodes"):
         if node["name"] == name:
             return str(node["address"])
     raise CommandError(f"there is no node '{name}'", hint=f"labkit nodes add {name}")

@@ -30,7 +30,7 @@ def move(call: Call) -> int:
     if target not in _KERNELS:
         raise CommandError(f"cannot move the lab to '{target}'", hint="labkit move own|machine")
     (source,) = _KERNELS.keys() - {target}
-    target_name, own = _KERNELS[target], LabPaths.from_environment().own
+    target_name, own = _KERNELS[target], call.selection.paths.own
     labs = [own, *(lesson.paths for lesson in all_labs(own))]
     moving = [lab for lab in labs if _has_data(lab, source)]
     if not moving:

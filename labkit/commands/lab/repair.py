@@ -9,6 +9,7 @@ from labkit.base.lab.lab_state import ASKED, REPAIR_LOG
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
 from labkit.client import LabClient, ensure_daemon, is_daemon_running
+from labkit.client.selection import Selection
 from labkit.client.shutdown import take_down
 from labkit.commands.grammar.tree import Call
 from labkit.commands.surface import Surface
@@ -19,7 +20,7 @@ _REPAIR_WAIT_S = 3600.0  # it reads every image
 
 def repair(call: Call) -> int:
     """Run `labkit repair`. Return 1 if the user declines, or if another lab stays damaged."""
-    paths, surface = LabPaths.from_environment(), call.surface
+    paths, surface = call.selection.paths, call.surface
     labs = [paths.own, *(lesson.paths for lesson in all_labs(paths))]
     others = [lab for lab in labs if lab.home != paths.home and lab.daemon_log.exists()]
     if any(map(is_daemon_running, [paths, *others])) and not call.flags["force"]:
@@ -59,7 +60,7 @@ def _repair_lab(paths: LabPaths, surface: Surface) -> bool:
     finally:
         repairs = _read_log(paths).removeprefix(earlier)
         surface.out(for_terminal(repairs))
-    with closing(LabClient(f"unix://{paths.lab_socket}")) as client:
+    with closing(LabClient(Selection(paths))) as client:
         client.json("GET", "/v1/status")
     return bool(repairs)
 

@@ -7,7 +7,6 @@ in an error, so whatever looks like one is masked too.
 from __future__ import annotations
 
 import json
-import os
 import platform
 import re
 import time
@@ -20,6 +19,7 @@ from labkit.base.errors import LabkitError
 from labkit.base.lab.lab_state import REPAIR_LOG
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
+from labkit.base.variables import ENVIRONMENT
 from labkit.base.version import __version__
 from labkit.client import Client, is_daemon_running
 from labkit.commands.grammar.tree import Call
@@ -67,7 +67,7 @@ _SECRETS = (
 def report(call: Call) -> None:
     """Run `labkit report`."""
     target = report_path(call)
-    write_report(target, _sections(LabPaths.from_environment(), call.client), redact)
+    write_report(target, _sections(call.selection.paths, call.client), redact)
     call.surface.out(
         f"Wrote {target}: versions, settings, the doctor's findings and the ends of the logs.\n"
         "Passwords, tokens and keys are masked. It names paths and images, so read it before "
@@ -92,7 +92,7 @@ def write_report(
 
 def redact(text: str) -> str:
     """Mask credentials, and the values of environment variables whose names suggest one."""
-    for name, value in os.environ.items():
+    for name, value in ENVIRONMENT.items():
         if re.search(_SENSITIVE_NAME, name) and len(value) >= _SECRET_LENGTH_MIN:
             text = text.replace(value, _MASK)
     for pattern in _SECRETS:
@@ -103,8 +103,8 @@ def redact(text: str) -> str:
 def _sections(paths: LabPaths, lab: Client) -> Iterator[tuple[str, str]]:
     logs = list(all_log_tails(paths.own))  # first, because a start replaces labkitd.start
     yield "versions", "\n".join(versions())
-    names = sorted(filter(_SETTINGS.fullmatch, os.environ))
-    yield "settings", "\n".join(f"{name}={os.environ[name]}" for name in names)
+    names = sorted(filter(_SETTINGS.fullmatch, ENVIRONMENT))
+    yield "settings", "\n".join(f"{name}={ENVIRONMENT[name]}" for name in names)
     if labs := format_labs(list_labs(paths)):
         yield "labs", labs
     try:

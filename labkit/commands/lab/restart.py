@@ -7,6 +7,7 @@ from typing import Any
 
 from labkit.base.lab.paths import LabPaths
 from labkit.client import Client, LabClient, is_daemon_running
+from labkit.client.selection import Selection
 from labkit.client.shutdown import take_down
 from labkit.client.version_skew import find_version_skew
 
@@ -43,8 +44,8 @@ def stop_if_outdated(paths: LabPaths) -> str:
 
 def is_busy(paths: LabPaths) -> bool:
     """Return whether a running lab has containers that run, or nodes."""
-    engine = Client(f"unix://{paths.docker_socket}")
-    lab = LabClient(f"unix://{paths.lab_socket}")
+    engine = Client.of_lab(Selection(paths))
+    lab = LabClient(Selection(paths))
     try:
         status = lab.json("GET", "/v1/status")
         has_nodes_or_boxes = len(status["nodes"]) > 1 or status["leftovers"]["boxes"]

@@ -22,6 +22,7 @@ from typing import IO, Protocol
 
 from labkit.base.files.stored_file import replace_file
 from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 
 _CHUNK = 1 << 16
 _MAIN = "from labkit.cli import main; sys.argv[1:1] = {}; sys.exit(main())"
@@ -63,14 +64,14 @@ def exec_python(statements: str) -> str:
     return f'exec {shlex.quote(sys.executable)} -P -c {shlex.quote(code)} "$@"\n'
 
 
-def wrappers_without(programs: Collection[str]) -> Path:
+def wrappers_without(programs: Collection[str], paths: LabPaths | None = None) -> Path:
     """Return a directory of the scripts that run labkit's CLIs from a shell, except `programs`.
 
     It is named by a hash of its content, so that kernels of two Pythons do not overwrite each
     other's.
     """
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     texts = {name: f"#!/bin/sh\n{exec_line(name)}" for name in _PROGRAMS if name not in programs}
-    paths = LabPaths.from_environment()
     digest = hashlib.sha256("".join(texts.values()).encode()).hexdigest()[:8]
     directory = paths.run / "bin" / digest
     for name, text in texts.items():
@@ -83,20 +84,25 @@ def wrappers_without(programs: Collection[str]) -> Path:
     return directory
 
 
-def environment() -> dict[str, str]:
+def environment(selection: Selection | None = None) -> dict[str, str]:
     """Return the environment for shell commands, with the wrappers first on PATH."""
-    path = os.environ.get("PATH", os.defpath)
-    return {**os.environ, "PATH": f"{wrappers_without(())}{os.pathsep}{path}"}
+    selection = selection or Selection.from_environment()  # AMBIENT
+    variables = selection.environment()
+    path = variables.get("PATH", os.defpath)
+    return variables | {"PATH": f"{wrappers_without((), selection.paths)}{os.pathsep}{path}"}
 
 
-def popen(script: str, *, stdin: int, stderr: int) -> subprocess.Popen[bytes]:
+def popen(
+    script: str, *, stdin: int, stderr: int, selection: Selection | None = None
+) -> subprocess.Popen[bytes]:
     """Start `sh -c script` in a new session, with its output in a pipe."""
+    selection = selection or Selection.from_environment()  # AMBIENT
     return subprocess.Popen(
         ["/bin/sh", "-c", script],
         stdin=stdin,
         stdout=subprocess.PIPE,
         stderr=stderr,
-        env=environment(),
+        env=environment(selection),
         start_new_session=True,
     )
 
@@ -108,16 +114,20 @@ def send_signal(process: subprocess.Popen[bytes], number: signal.Signals) -> Non
             os.killpg(process.pid, number)
 
 
-def run_shell(script: str, sink: _Sink, *, stdin: bytes | None = None) -> int:
+def run_shell(
+    script: str, sink: _Sink, *, stdin: bytes | None = None, selection: Selection | None = None
+) -> int:
     """Run a shell command line, streaming its output, and return its exit status as sh does.
 
     The stop button reaches the line as SIGINT; pressed three times it is SIGKILL. Raises
     KeyboardInterrupt after the line has ended, so that the rest of the cell does not run.
     """
+    selection = selection or Selection.from_environment()  # AMBIENT
     process = popen(
         script,
         stdin=subprocess.DEVNULL if stdin is None else subprocess.PIPE,
         stderr=subprocess.PIPE,
+        selection=selection,
     )
     assert process.stdout is not None
     assert process.stderr is not None

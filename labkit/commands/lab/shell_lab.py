@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Mapping
 from shlex import quote
 
 from labkit.base.errors import SystemFailure
 from labkit.base.kubeapi.programs import TERMINAL_SCRIPTS
 from labkit.base.lab.paths import LabPaths
-from labkit.client.lab_selection import changes_since, current_name
+from labkit.base.variables import ENVIRONMENT
+from labkit.client.lab_selection import current_name
 from labkit.client.lesson_variables import values_on_entering, values_on_leaving
+from labkit.client.selection import Selection
 from labkit.commands.lab.client_scripts import write_scripts
 
 LAB_VARIABLE = "LABKIT_LAB"
@@ -59,16 +62,23 @@ def assignments(values: dict[str, str | None], *, is_fish: bool) -> list[str]:
     ]
 
 
-def entering_lines(previous: dict[str, str], *, is_fish: bool) -> list[str]:
-    """Return the lines that take a shell from its `previous` selection to this process's lab."""
-    paths = LabPaths.from_environment()
-    values = values_on_leaving() | changes_since(previous) | values_on_entering()
+def changes(selection: Selection, shell: Mapping[str, str] = ENVIRONMENT) -> dict[str, str | None]:
+    """Return the `assignments` that give a shell with these variables a selection."""
+    desired = selection.environment(shell)
+    values = {name: desired.get(name) for name in sorted({*shell, *desired})}
+    return {name: value for name, value in values.items() if value != shell.get(name)}
+
+
+def entering_lines(selection: Selection, *, is_fish: bool) -> list[str]:
+    """Return the lines that take the calling shell to a selection."""
+    paths = selection.paths
+    values = values_on_leaving() | changes(selection) | values_on_entering(paths)
     values |= {"LABKIT_HOME": str(paths.home), "LABKIT_RUN": str(paths.run)}
-    values[LAB_VARIABLE] = current_name()
+    values[LAB_VARIABLE] = current_name(paths)
     if TERMINAL_SCRIPTS not in os.get_exec_path()[0]:
         paths.own.prepare()
         try:
-            scripts = write_scripts(paths.own.home, hides_installed=True)
+            scripts = write_scripts(paths.own.home, hides_installed=True, paths=paths)
         except OSError as error:
             raise SystemFailure(
                 f"cannot write the shell's commands to {paths.own.home}: {error.strerror}",
@@ -80,11 +90,10 @@ def entering_lines(previous: dict[str, str], *, is_fish: bool) -> list[str]:
     return [*lines, _FISH if is_fish else _SH]
 
 
-def leaving_lines(*, is_fish: bool) -> list[str]:
+def leaving_lines(own: LabPaths, *, is_fish: bool) -> list[str]:
     """Return the lines that undo `entering_lines`, if this shell has run them."""
-    if LAB_VARIABLE not in os.environ:
+    if LAB_VARIABLE not in ENVIRONMENT:
         return []
-    own = LabPaths.from_environment().own
     values = {
         **values_on_leaving(),
         "LABKIT_HOME": str(own.home),

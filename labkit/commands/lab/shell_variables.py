@@ -2,22 +2,22 @@
 
 from __future__ import annotations
 
-import os
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError
 from labkit.base.lab.paths import LabPaths
+from labkit.base.variables import ENVIRONMENT
 from labkit.client import LabClient, ensure_daemon, inherited
-from labkit.client.endpoint import IMPLICIT_HOST_VARIABLE, chosen_host, defaults_to_lab
-from labkit.client.lab_selection import OWN, changes_since, find_lab, name_here, selected, selection
+from labkit.client.lab_selection import OWN, find_lab, in_lesson_lab, name_here
 from labkit.client.node_contexts import node_contexts
+from labkit.client.selection import IMPLICIT_HOST_VARIABLE, Selection
 from labkit.client.targets.selection import selected_engine
 from labkit.commands.docker.context.real_client import hides_own_config, write_lab_config
-from labkit.commands.lab.shell_lab import assignments, entering_lines, leaving_lines
+from labkit.commands.lab.shell_lab import assignments, changes, entering_lines, leaving_lines
 from labkit.commands.terminal import resume_lesson
-from labkit.records.labs.labs import current_lab
+from labkit.records.labs.labs import lab_at
 
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
@@ -35,68 +35,71 @@ _NO_CONTEXTS = (
 
 def print_variables(call: Call) -> None:
     """Print the lines that set or unset the variables. Raises CommandError."""
-    is_fish = call.flags["shell"] == "fish"
+    selection, is_fish = call.selection, call.flags["shell"] == "fish"
     if call.flags["unset"]:
-        verb = "set -e" if is_fish else "unset"
-        names = _names_to_unset(LabPaths.from_environment())
-        lines = [*leaving_lines(is_fish=is_fish), f"{verb} {' '.join(names)}"]
-        if restored := _restored_variables(names):
-            lines += assignments(restored, is_fish=is_fish)
-            lines = [f"{line.removesuffix(';')};" for line in lines]
+        lines = _unsetting_lines(selection, is_fish=is_fish)
     elif call.args:
-        previous, had_host = selection(), bool(chosen_host())
-        with selected(find_lab(name_here(call.args[0]))):
-            has_lost_engine = had_host and not chosen_host()
-            if call.args[0] == OWN:
-                inherited.put_back()
-            else:
-                _enter_lesson(call)
-            lines = entering_lines(previous, is_fish=is_fish)
-            if has_lost_engine or not call.flags["builtin"]:
-                lines += _client_lines(call, is_fish=is_fish)
+        lines = _moving_lines(call, is_fish=is_fish)
     elif call.flags["builtin"]:
         raise CommandError("--builtin needs the name of a lab", hint="labkit env --builtin own")
     else:
-        lines = _client_lines(call, is_fish=is_fish)
+        lines = _client_lines(call, selection, is_fish=is_fish)
     call.surface.out("\n".join(lines) + "\n")
 
 
-def _enter_lesson(call: Call) -> None:
-    if settings := inherited.set_aside():
+def _unsetting_lines(selection: Selection, *, is_fish: bool) -> list[str]:
+    names = _names_to_unset(selection)
+    verb = "set -e" if is_fish else "unset"
+    lines = [*leaving_lines(selection.paths.own, is_fish=is_fish), f"{verb} {' '.join(names)}"]
+    remaining = {name: value for name, value in ENVIRONMENT.items() if name not in names}
+    if restored := changes(selection.without(names).outside_lesson(), remaining):
+        lines += assignments(restored, is_fish=is_fish)
+        lines = [f"{line.removesuffix(';')};" for line in lines]
+    return lines
+
+
+def _moving_lines(call: Call, *, is_fish: bool) -> list[str]:
+    """Return the lines that move the shell to the lab that the command names."""
+    name, paths = call.args[0], call.selection.paths
+    selection = in_lesson_lab(call.selection, find_lab(name_here(name, paths), paths))
+    has_lost_engine = call.selection.engine.host and not selection.engine.host
+    selection = selection.outside_lesson() if name == OWN else _enter_lesson(call, selection)
+    lines = entering_lines(selection, is_fish=is_fish)
+    if has_lost_engine or not call.flags["builtin"]:
+        lines += _client_lines(call, selection, is_fish=is_fish)
+    return lines
+
+
+def _enter_lesson(call: Call, selection: Selection) -> Selection:
+    selection, settings = inherited.for_lesson(selection)
+    if settings:
         call.surface.err(f"{inherited.notice(settings)}\n")
     with suppress(CommandError):  # the first command explains a missing context
-        if call.flags["builtin"] and not (engine := selected_engine()).node:
+        if call.flags["builtin"] and not (engine := selected_engine(selection)).node:
             call.surface.err(f"This lesson uses {engine.description}, outside its lab.\n")
+    return selection
 
 
-def _restored_variables(unset: list[str]) -> dict[str, str | None]:
-    """Return what a shell that leaves a lesson gets back, once it has `unset` these variables."""
-    with selected(current_lab()):
-        for name in selection().keys() & unset:
-            del os.environ[name]
-        previous = selection()
-        inherited.put_back()
-        return changes_since(previous)
-
-
-def _client_lines(call: Call, *, is_fish: bool) -> list[str]:
-    resume_lesson()
-    paths, node = LabPaths.from_environment(), call.flags["node"]
-    docker_socket = _node_socket(node) if node else paths.docker_socket
+def _client_lines(call: Call, selection: Selection, *, is_fish: bool) -> list[str]:
+    paths, node = selection.paths, call.flags["node"]
+    resume_lesson(paths)
+    docker_socket = _node_socket(node, paths) if node else paths.docker_socket
     # A client with buildx would otherwise ask for BuildKit, which the engine does not have.
     values: dict[str, str | None] = {
         "DOCKER_HOST": f"unix://{docker_socket}",
         "DOCKER_BUILDKIT": "0",
     }
-    if defaults_to_lab():  # only a node that the user names overrides the lesson's context
+    if (
+        selection.engine.defaults_to_lab
+    ):  # only a node that the user names overrides the lesson's context
         values[IMPLICIT_HOST_VARIABLE] = "" if node else values["DOCKER_HOST"]
-    comments = [] if current_lab() else [_DEPRECATION]
+    comments = [] if lab_at(paths) else [_DEPRECATION]
     # Outside a lesson only while a cluster runs, or kubectl would miss the user's own.
     if paths.kubeconfig.exists() or paths != paths.own:
         values["KUBECONFIG"] = str(paths.kubeconfig)
-    if call.flags["contexts"] or (node_contexts() and not hides_own_config()):
-        values["DOCKER_CONFIG"] = str(write_lab_config())
-    elif node_contexts() and not current_lab():
+    if call.flags["contexts"] or (node_contexts(paths) and not hides_own_config(selection)):
+        values["DOCKER_CONFIG"] = str(write_lab_config(selection))
+    elif node_contexts(paths) and not lab_at(paths):
         comments.append(_NO_CONTEXTS)
     if not call.surface.stdout_is_terminal:  # eval hides comments
         for comment in comments:
@@ -108,16 +111,17 @@ def _client_lines(call: Call, *, is_fish: bool) -> list[str]:
     return assignments(values, is_fish=is_fish) + [f"# {comment}" for comment in comments]
 
 
-def _names_to_unset(paths: LabPaths) -> list[str]:
-    names = ["DOCKER_HOST", "DOCKER_BUILDKIT"]
-    for name, directory in (("DOCKER_CONFIG", paths.home), ("KUBECONFIG", paths.run)):
-        if Path(os.environ.get(name, "")).parent == directory:
-            names.append(name)
+def _names_to_unset(selection: Selection) -> list[str]:
+    names, paths = ["DOCKER_HOST", "DOCKER_BUILDKIT"], selection.paths
+    if selection.engine.config_dir.parent == paths.home:
+        names.append("DOCKER_CONFIG")
+    if Path(selection.environment().get("KUBECONFIG", "")).parent == paths.run:
+        names.append("KUBECONFIG")
     return names
 
 
-def _node_socket(name: str) -> str:
-    with closing(LabClient(f"unix://{ensure_daemon().lab_socket}")) as lab:
+def _node_socket(name: str, paths: LabPaths) -> str:
+    with closing(LabClient(Selection(ensure_daemon(paths)))) as lab:
         nodes = lab.json("GET", "/v1/nodes")
     match = next((node for node in nodes if node["name"] == name), None)
     if match is None:

@@ -157,7 +157,7 @@ def run(argv: Sequence[str], surface: Surface, program: str) -> int:
             f"this is {sys.platform} on {platform.machine()}",
             hint="put your machine's builds on PATH; `labkit tools` lists the programs",
         )
-    channel = os.environ.get("LABKIT_CONDA_CHANNEL") or _CHANNEL
+    channel = os.getenv("LABKIT_CONDA_CHANNEL") or _CHANNEL
     for name in operands[1:] or tools:
         directory = Path(sys.prefix, "bin")  # where the container image has Helm and kubectl
         if not all(_is_installed(package, directory) for package in tools[name]):

@@ -47,11 +47,12 @@ _Items = dict[TrashItem, FileTrash | LabTrash | None]
 
 def main(argv: Sequence[str]) -> int:
     """Run `labkit trash`. Raises LabkitError."""
-    return run(argv, TerminalSurface(), "labkit trash")
+    return run(argv, TerminalSurface(), "labkit trash", LabPaths.from_environment())
 
 
-def run(argv: Sequence[str], surface: Surface, program: str) -> int:
+def run(argv: Sequence[str], surface: Surface, program: str, paths: LabPaths | None = None) -> int:
     """Run the command under the name `program`, in a terminal or a notebook."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     line = parse_command_line(program, TABLE, argv, surface, {})
     if line is None:
         return 0
@@ -64,11 +65,11 @@ def run(argv: Sequence[str], surface: Surface, program: str) -> int:
     if action == "restore" and not identifiers:
         raise InvalidParameter("restore needs the ID of an item", hint=f"{program} list")
     if action != "restore":
-        expire_trash(LabPaths.from_environment())
-    items, status = _file_items(), 0
+        expire_trash(paths)
+    items, status = _file_items(paths), 0
     if not identifiers or not set(identifiers) <= {item.id for item in items}:
         try:
-            items |= _lab_items()
+            items |= _lab_items(paths)
         except LabkitError as error:
             surface.err(f"The trashed volumes cannot be listed: {error.message}\n")
             status = 1
@@ -76,14 +77,14 @@ def run(argv: Sequence[str], surface: Surface, program: str) -> int:
         items = _select(items, identifiers, program)
     try:
         if action == "restore":
-            _restore(items, surface)
+            _restore(items, surface, paths)
         elif action == "empty":
             if identifiers or flags["force"] or not items or _confirm(surface, program):
-                _delete(items, surface)
+                _delete(items, surface, paths)
         elif identifiers:
-            _list_files(items, surface)
+            _list_files(items, surface, paths)
         else:
-            _list(items, surface, program)
+            _list(items, surface, program, paths)
     except OSError as error:
         raise SystemFailure(
             f"cannot {action} {error.filename or 'the item'}: {error.strerror}",
@@ -92,21 +93,21 @@ def run(argv: Sequence[str], surface: Surface, program: str) -> int:
     return status
 
 
-def _file_items() -> _Items:
+def _file_items(paths: LabPaths) -> _Items:
     items: _Items = {}
     for copy in {current_copy(), None}:
-        trash = FileTrash(copy)
+        trash = FileTrash(copy, paths)
         items |= dict.fromkeys(trash.items(), trash)
-    labs = LabTrash(LabPaths.from_environment().own)
+    labs = LabTrash(paths.own)
     return items | dict.fromkeys(labs.items(), labs)
 
 
-def _lab_items() -> _Items:
-    paths = LabPaths.from_environment()
+def _lab_items(paths: LabPaths) -> _Items:
+    paths = paths
     if not any(volume_trash_path(paths).glob("*")) and not (paths.home / DISK).exists():
         return {}
     ensure_daemon(paths)
-    return {TrashItem(**fields): None for fields in Lab().send("GET", "/v1/trash")}
+    return {TrashItem(**fields): None for fields in Lab(paths).send("GET", "/v1/trash")}
 
 
 def _select(items: _Items, identifiers: list[str], program: str) -> _Items:
@@ -120,7 +121,7 @@ def _select(items: _Items, identifiers: list[str], program: str) -> _Items:
     return selected
 
 
-def _list(items: _Items, surface: Surface, program: str) -> None:
+def _list(items: _Items, surface: Surface, program: str, paths: LabPaths) -> None:
     rows, records = [], []
     for item in sorted(items, key=lambda item: item.time, reverse=True):
         age = f"{format_age(time.time() - item.time)} ago"
@@ -132,17 +133,17 @@ def _list(items: _Items, surface: Surface, program: str) -> None:
         surface.out(f"To get an item back: {program} restore ID\n{_LIMITS}\n")
     else:
         surface.out("The trash is empty.\n")
-    paths = LabPaths.from_environment()
+    paths = paths
     if paths.home != paths.own.home and any(volume_trash_path(paths.own).glob("*")):
         surface.out("Your own lab has trashed volumes: run `%lab trash` in the playground.\n")
     if any(volume_trash_path(paths.separate).glob("*")):
         surface.out("The separate lab has trashed volumes: `%lab separate`, then `%lab trash`.\n")
 
 
-def _list_files(items: _Items, surface: Surface) -> None:
+def _list_files(items: _Items, surface: Surface, paths: LabPaths) -> None:
     for item, trash in items.items():
         if trash is None:
-            names = Lab().send("GET", f"/v1/trash/{item.id}")["files"]
+            names = Lab(paths).send("GET", f"/v1/trash/{item.id}")["files"]
         elif isinstance(trash, LabTrash):
             volumes = trash.data(item).glob("hosts/*/docker/volumes/*/")
             names = sorted(f"volume {path.name}" for path in volumes)
@@ -152,10 +153,10 @@ def _list_files(items: _Items, surface: Surface) -> None:
         surface.out("".join(f"  {for_terminal(name)}\n" for name in names))
 
 
-def _restore(items: _Items, surface: Surface) -> None:
+def _restore(items: _Items, surface: Surface, paths: LabPaths) -> None:
     for item, trash in items.items():
         if trash is None:
-            volume = Lab().send("POST", f"/v1/trash/{item.id}/restore")["volume"]
+            volume = Lab(paths).send("POST", f"/v1/trash/{item.id}/restore")["volume"]
             lines = [
                 f"Restored {item.title} as the volume {volume}. To see its files:",
                 f"  docker run --rm -v {volume}:/data busybox find /data",
@@ -176,12 +177,12 @@ def _confirm(surface: Surface, program: str) -> bool:
     return input(f"{warning} Continue? [y/N] ").strip().lower() in ("y", "yes")
 
 
-def _delete(items: _Items, surface: Surface) -> None:
+def _delete(items: _Items, surface: Surface, paths: LabPaths) -> None:
     for item, trash in items.items():
         if trash is None:
-            Lab().send("DELETE", f"/v1/trash/{item.id}")
+            Lab(paths).send("DELETE", f"/v1/trash/{item.id}")
         else:
             trash.delete(item)
     if any(isinstance(trash, LabTrash) for trash in items.values()):
-        run_action(LabPaths.from_environment(), "collect")
+        run_action(paths, "collect")
     surface.out(f"Total reclaimed space: {format_size(sum(item.size for item in items))}\n")

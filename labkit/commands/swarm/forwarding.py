@@ -12,6 +12,7 @@ from labkit.base.errors import CommandError, Conflict, LabkitError, Unsupported
 from labkit.base.output.cell_phase import phase
 from labkit.client import Client, LabClient, ensure_daemon
 from labkit.client.node_contexts import node_address
+from labkit.client.selection import Selection
 from labkit.commands import docker_cli
 from labkit.commands.docker.dispatch import COMMANDS
 from labkit.commands.docker.swarm.routing import choose_manager, engine_managers, managers_elsewhere
@@ -36,35 +37,45 @@ def is_forwarded(words: Sequence[str]) -> bool:
     return bool(words) and COMMANDS.find(docker_words(words))[1] is not None
 
 
-def complete(words: Sequence[str], current: str) -> list[Completion]:
+def complete(
+    words: Sequence[str], current: str, selection: Selection | None = None
+) -> list[Completion]:
     """Return the completions of `current` after `words`, with the names that a manager knows."""
-    client = Client.from_environment()
+    selection = selection or Selection.from_environment()  # AMBIENT
+    client = Client.selected(selection)
     if not is_forwarded(words):
         names = [name for name in DOCKER_WORDS if not words and name.startswith(current)]
         own = propose(TABLE, words, current, client, {"clock": ("docker", "fast")})
         return [*own, *(Completion(name, "command") for name in names)]
     if managers := managers_elsewhere(client):
-        client = Client(node_address(choose_manager(managers, "")))
+        client = Client(selection, node_address(choose_manager(managers, ""), selection.paths))
     with closing(client):
         return docker_cli.complete(docker_words(words), current, client=client)
 
 
-def docker_arguments(words: Sequence[str], typed: str, surface: Surface, prog: str) -> list[str]:
+def docker_arguments(
+    words: Sequence[str],
+    typed: str,
+    surface: Surface,
+    prog: str,
+    selection: Selection | None = None,
+) -> list[str]:
     """Return the arguments of `docker` that run `words` on a manager, and show that line.
 
     It starts a swarm if the command needs one. The line is shown as it was `typed`, because an
     expanded variable may hold a secret. Without `typed`, as in a shell, it has no arguments.
     """
+    selection = selection or Selection.from_environment()  # AMBIENT
     argv = docker_words(words)
     path = _runnable_command(argv)
     if not path:
         return argv
     manager = ""
-    if path not in _NEED_NO_MANAGER and not _stays_on_selected_engine(path):
-        with closing(LabClient()) as lab:
+    if path not in _NEED_NO_MANAGER and not _stays_on_selected_engine(path, selection):
+        with closing(LabClient(selection)) as lab:
             if argv == ["swarm", "init"] and not _has_swarm(lab):
                 _start_swarm(lab, surface, prog)
-                return docker_arguments(["node", "ls"], "node ls", surface, prog)
+                return docker_arguments(["node", "ls"], "node ls", surface, prog, selection)
             manager = _find_manager(lab, path, surface, prog)
     if manager:
         argv = ["--context", manager, *argv]
@@ -91,12 +102,12 @@ def _runnable_command(argv: Sequence[str]) -> str:
     return command.path
 
 
-def _stays_on_selected_engine(path: str) -> bool:
+def _stays_on_selected_engine(path: str, selection: Selection) -> bool:
     """Return whether the selected engine is outside the lab, a manager, or the command's object."""
-    with closing(Client.from_environment()) as engine:
+    with closing(Client.selected(selection)) as engine:
         if not engine.lab_node:
             return True
-        ensure_daemon()
+        ensure_daemon(selection.paths)
         try:
             swarm = engine.json("GET", "/info")["Swarm"]
         except LabkitError:

@@ -39,10 +39,10 @@ _READ_MAX_BYTES = 64 << 20  # a file beyond MAX_BYTES still holds answers, and i
 
 def answers_file(exercise: str = "") -> Path:
     """Return the path of the answers file of `exercise` (default: the current exercise)."""
-    override = os.environ.get("LABKIT_ANSWERS")
+    override = os.getenv("LABKIT_ANSWERS")
     if override:
         return Path(override)
-    name = exercise or os.environ.get("LABKIT_EXERCISE", "") or _current_exercise() or "notebook"
+    name = exercise or os.getenv("LABKIT_EXERCISE", "") or _current_exercise() or "notebook"
     name = Path(name).name
     # An exercise outside a course copy, such as homework, belongs to none.
     return answers_directory(or_last_copy=not _is_current_exercise(name)) / f"{name}.json"
@@ -190,7 +190,7 @@ def _read(path: Path) -> dict[str, Any]:
 
 
 def _has_backup(path: Path) -> bool:
-    return path.parent.name == "answers" and not os.environ.get("LABKIT_ANSWERS")
+    return path.parent.name == "answers" and not os.getenv("LABKIT_ANSWERS")
 
 
 def _backup(path: Path) -> Path:

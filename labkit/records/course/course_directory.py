@@ -20,7 +20,7 @@ def course_files() -> Path:
     directories = []
     with suppress(FileNotFoundError):  # the current directory was removed
         directories = [Path.cwd(), *Path.cwd().parents]
-    if configured := os.environ.get("LABKIT_COURSE"):
+    if configured := os.getenv("LABKIT_COURSE"):
         directories.append(Path(configured).absolute())
     for directory in directories:
         if is_course(directory):

@@ -18,7 +18,7 @@ def chapter_path(number: str) -> Path:
     course = load_course(course_files())
     path = course.chapters.get(number)
     # An author may run a chapter that course.toml does not list yet, or that has no course.toml.
-    for root in filter(None, (str(course.root), os.environ.get("LABKIT_COURSE"))):
+    for root in filter(None, (str(course.root), os.getenv("LABKIT_COURSE"))):
         path = path or min(Path(root).glob(f"notebooks/{number}-*.ipynb"), default=None)
     if path is None:
         raise CommandError(f"there is no chapter {number}", hint="labkit course")

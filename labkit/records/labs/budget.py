@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import os
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import NamedTuple
@@ -13,6 +12,7 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.lab.paths import LabPaths
 from labkit.base.lab.start_options import start_option
 from labkit.base.linux.available_memory import total_bytes, total_cores
+from labkit.base.variables import ENVIRONMENT
 
 MEMORY_SETTING = "LABKIT_LESSON_MEMORY"
 CPU_SETTING = "LABKIT_LESSON_CPU"
@@ -67,7 +67,7 @@ def shared_budget(
 
 def _hub_limit(variable: str) -> float:
     with suppress(KeyError, ValueError):
-        if (limit := float(os.environ[variable])) > 0:
+        if (limit := float(ENVIRONMENT[variable])) > 0:
             return limit
     return math.inf
 

@@ -126,8 +126,7 @@ def lab_at(paths: LabPaths) -> LessonLab | None:
         return LessonLab("", paths, own, paths.home)
 
 
-def current_lab() -> LessonLab | None:
-    """Return the lesson's lab that the environment selects, if any."""
+def current_lab() -> LessonLab | None:  # AMBIENT
     return lab_at(LabPaths.from_environment())
 
 

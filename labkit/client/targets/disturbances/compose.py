@@ -18,7 +18,7 @@ class ComposeService(Workload):
     """A service of a Compose project, on one of the lab's engines or on another."""
 
     def __init__(self, client: Client, lab: LabClient | None, sender: str) -> None:
-        super().__init__(f"compose {sender or client.address}", lab, sender)
+        super().__init__(f"compose {sender or client.address}", lab, sender, client.selection.paths)
         self._client = client
 
     def close(self) -> None:

@@ -13,16 +13,21 @@ from contextlib import contextmanager, suppress
 
 from labkit.base.errors import LabkitError
 from labkit.client import LabClient
+from labkit.client.selection import Selection
 from labkit.client.targets.disturbances.journal import DisturbanceJournal
 from labkit.client.targets.disturbances.selection import open_workload
 from labkit.client.targets.views import load_source
 
 
 @contextmanager
-def guarded(journal: DisturbanceJournal, *arguments: str) -> Iterator[None]:
+def guarded(
+    journal: DisturbanceJournal, *arguments: str, selection: Selection | None = None
+) -> Iterator[None]:
     """Run the guard, with the arguments of `_main`, while the block lasts."""
+    selection = selection or Selection.from_environment()  # AMBIENT
     process = subprocess.Popen(
         [sys.executable, "-P", "-m", __name__, *arguments],
+        env=selection.environment(),
         stdin=subprocess.PIPE,
         stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL,
@@ -40,7 +45,8 @@ def guarded(journal: DisturbanceJournal, *arguments: str) -> Iterator[None]:
 
 
 def _main(operand: str, service: str, namespace: str, sender: str, load_path: str) -> None:
-    source = load_source(operand, LabClient).client
+    selection = Selection.from_environment()
+    source = load_source(operand, lambda: LabClient(selection), selection=selection).client
     workload = open_workload(source, service, namespace, sender)
     sys.stdin.read()
     with suppress(LabkitError):  # outside the lab, the load has died with the command

@@ -16,9 +16,9 @@ from labkit.base.types import JsonDict
 class DisturbanceJournal:
     """The journal of one cluster. Entering it excludes other runs, which would spoil this one."""
 
-    def __init__(self, cluster: str) -> None:
+    def __init__(self, cluster: str, paths: LabPaths) -> None:
         key = hashlib.sha256(cluster.encode()).hexdigest()[:16]
-        self.path = LabPaths.from_environment().home / "disturbances" / f"{key}.json"
+        self.path = paths.home / "disturbances" / f"{key}.json"
 
     def __enter__(self) -> Self:
         try:

@@ -37,7 +37,9 @@ class KubeWorkload(ClusterWorkload):
         self, client: KubeClient, namespace: str, name: str, lab: LabClient | None, sender: str
     ) -> None:
         """`name` is such as `statefulset/db`."""
-        super().__init__("kubernetes" if lab else client.context.server, lab, sender)
+        super().__init__(
+            "kubernetes" if lab else client.context.server, lab, sender, client.selection.paths
+        )
         self._client, self._name = client, name
         self._kind, _, own_name = name.partition("/")
         self._pods = f"/api/v1/namespaces/{namespace}/pods"

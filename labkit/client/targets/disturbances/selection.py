@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from labkit.base.lab.paths import LabPaths
 from labkit.client import LabClient
 from labkit.client.kube import KubeClient
 from labkit.client.kubeconfig import read_context
@@ -20,7 +19,7 @@ def open_workload(source: LabClient, service: str, namespace: str, sender: str) 
     if isinstance(source, PublicApiSource):
         if isinstance(source.target, ClusterTarget):
             # The load's own thread uses the target's connection.
-            client = KubeClient(source.target.client.context)
+            client = KubeClient(source.target.client.context, selection=source.selection)
             return KubeWorkload(client, namespace, service, None, "")
         if kind == "compose":
             return ComposeService(source.target.client, None, "")
@@ -29,6 +28,6 @@ def open_workload(source: LabClient, service: str, namespace: str, sender: str) 
         return ComposeService(node_engine(source, sender), source, sender)
     if not kind:
         return Service(node_engine(source, sender), service, source, sender)
-    paths = LabPaths.from_environment()
-    client = KubeClient(read_context(paths, config=str(paths.kubeconfig)))
+    context = read_context(source.selection, config=str(source.selection.paths.kubeconfig))
+    client = KubeClient(context, selection=source.selection)
     return KubeWorkload(client, namespace, service, source, sender)

@@ -24,7 +24,7 @@ class Service(ClusterWorkload):
     """A service in one of the lab's swarms or in another. `client` reaches a manager."""
 
     def __init__(self, client: Client, name: str, lab: LabClient | None, sender: str) -> None:
-        super().__init__("swarm" if lab else client.address, lab, sender)
+        super().__init__("swarm" if lab else client.address, lab, sender, client.selection.paths)
         self._client, self._name = client, name
 
     def close(self) -> None:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import closing
 from typing import Any, NamedTuple
 
+from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.base.types import JsonDict
 from labkit.client import Client, LabClient
@@ -44,15 +45,17 @@ def field_of(value: Any, field: Sequence[str]) -> Any:
 def node_engine(lab: LabClient, node: str) -> Client:
     """Return a client of a lab node's engine. Any other name is the lab host's."""
     sockets = {row["name"]: row["docker_socket"] for row in lab.json("GET", "/v1/nodes")}
-    return Client(f"unix://{sockets[node]}" if node in sockets else None, timeout_s=BLOCKED_S)
+    return Client(
+        lab.selection, f"unix://{sockets[node]}" if node in sockets else None, timeout_s=BLOCKED_S
+    )
 
 
 class Workload(ABC):
     """One part of an application. The `plan_` methods take its ready replicas."""
 
-    def __init__(self, cluster: str, lab: LabClient | None, sender: str) -> None:
+    def __init__(self, cluster: str, lab: LabClient | None, sender: str, paths: LabPaths) -> None:
         """`lab` is None for a cluster outside the lab. The requests start on the node `sender`."""
-        self.journal = DisturbanceJournal(cluster)
+        self.journal = DisturbanceJournal(cluster, paths)
         self._lab, self._sender = lab, sender
 
     @abstractmethod

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, Conflict
 from labkit.base.files.stored_file import lock_file
-from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.commands.compose.convert import desired_state
 from labkit.commands.compose.convert.resources import resources
@@ -313,7 +312,7 @@ def _project_lock(call: ComposeCall, project: Project) -> Iterator[None]:
 
     The kernel releases the lock if its holder is killed.
     """
-    directory = LabPaths.from_environment().client_state / "compose"
+    directory = call.selection.paths.client_state / "compose"
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         name = hashlib.sha256(f"{call.client.address}\0{project.name}".encode()).hexdigest()[:16]

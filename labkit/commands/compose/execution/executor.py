@@ -255,7 +255,7 @@ class PlanExecutor:
             **more,
         )
         request_body = create_body(self.project, action.service, service, options)
-        add_proxy_variables(request_body, self.client.address)
+        add_proxy_variables(request_body, self.client.address, self.client.selection)
         deferred_endpoints = self._pop_deferred_endpoints(request_body)
         query = {"name": action.name, "platform": service.get("platform") or None}
         created = self.client.request(

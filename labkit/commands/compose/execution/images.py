@@ -173,7 +173,7 @@ def pull_task(
 
     def work(report: ReportProgress, _cancelled: threading.Event) -> None:
         report(service, "Pulling", WORKING)
-        headers = auth_header(reference.domain)
+        headers = auth_header(reference.domain, client.selection)
         layers: dict[str, tuple[int, int]] = {}
         try:
             for message in client.stream("POST", "/images/create", query=query, headers=headers):

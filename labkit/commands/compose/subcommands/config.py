@@ -71,7 +71,9 @@ def _with_digests(call: ComposeCall, form: Form) -> str:
         if image and "@" not in image:
             domain = parse_image_name(image).domain
             path = f"/distribution/{image}/json"
-            manifest = call.client.request("GET", path, headers=auth_header(domain)).json()
+            manifest = call.client.request(
+                "GET", path, headers=auth_header(domain, call.selection)
+            ).json()
             service["image"] = f"{image}@{manifest['Descriptor']['digest']}"
     if call.flags["lock-image-digests"]:
         images = {

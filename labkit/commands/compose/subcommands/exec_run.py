@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.output.sanitize import for_terminal
 from labkit.base.types import JsonDict
+from labkit.base.variables import ENVIRONMENT
 from labkit.commands.compose import labels
 from labkit.commands.compose.convert import desired_state
 from labkit.commands.compose.execution.convergence import (
@@ -311,11 +312,11 @@ def _apply_run_overrides(
     environment = dict(service.get("environment") or {})
     for file in flags["env-from-file"]:
         source = read_source(str(call.cwd / file), file)
-        variables = {**project.environment, **os.environ}
+        variables = {**project.environment, **ENVIRONMENT}
         environment |= read_variables(source, variables, lambda _: None)
     for text in flags["env"]:
         key, equals, value = text.partition("=")
-        environment[key] = value if equals else os.environ.get(key, project.environment.get(key))
+        environment[key] = value if equals else os.getenv(key, project.environment.get(key))
     changed["environment"] = environment
     for flag, key in (("user", "user"), ("workdir", "working_dir")):
         changed[key] = flags[flag] or service.get(key)

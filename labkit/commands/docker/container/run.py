@@ -84,7 +84,7 @@ def _create(call: Call, body: dict[str, Any]) -> str:
         _pull_for_run(call, image)
     if flags["platform"]:
         check_platform(flags["platform"])
-    add_proxy_variables(body, client.address)
+    add_proxy_variables(body, client.address, call.selection)
     query = {"name": flags["name"] or None, "platform": flags["platform"] or None}
     try:
         response = client.request("POST", "/containers/create", query=query, json=body).json()
@@ -119,7 +119,10 @@ def _record_env_files(call: Call, container: str) -> None:
         "overridden": [variable.partition("=")[0] for variable in call.flags["env"]],
     }
     query = {"node": call.client.lab_node, "id": container}
-    with contextlib.suppress(ApiError, ConnectFailed), contextlib.closing(LabClient()) as lab:
+    with (
+        contextlib.suppress(ApiError, ConnectFailed),
+        contextlib.closing(LabClient(call.selection)) as lab,
+    ):
         lab.request("POST", "/v1/diagnosis/env-files", query=query, json=record)
 
 

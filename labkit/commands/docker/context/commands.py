@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from labkit.client.endpoint import chosen_host
 from labkit.commands.docker.context.store import (
     all_contexts,
     context_dirs,
@@ -47,7 +46,7 @@ def listing(call: Call) -> None:
             "Current": current == "default",
         }
     ]
-    for name, meta in sorted(all_contexts().items()):
+    for name, meta in sorted(all_contexts(call.selection).items()):
         rows.append(
             {
                 "Name": name,
@@ -59,7 +58,7 @@ def listing(call: Call) -> None:
         )
     rows.sort(key=lambda row: str(row["Name"]))
     show(call.surface, _VIEW, rows, call.flags["format"], quiet=call.flags["quiet"])
-    if chosen_host():
+    if call.selection.engine.host:
         call.surface.err(
             "Warning: DOCKER_HOST environment variable overrides the active context. To use a "
             "context, either set the global --context flag, or unset DOCKER_HOST environment "
@@ -76,11 +75,11 @@ def use(call: Call) -> None:
     """Make a context the current one."""
     name = call.args[0]
     if name != "default":
-        load_context(name)
-    set_current(name)
+        load_context(name, call.selection)
+    set_current(name, call.selection)
     call.surface.out(f"{name}\n")
     call.surface.err(f'Current context is now "{name}"\n')
-    if name != "default" and chosen_host():
+    if name != "default" and call.selection.engine.host:
         call.surface.err(
             "Warning: DOCKER_HOST environment variable overrides the active context. To use "
             f'"{name}", either set the global --context flag, or unset DOCKER_HOST environment '
@@ -102,13 +101,13 @@ def inspect(call: Call) -> int:
                 "TLSMaterial": {},
                 "Storage": _IN_MEMORY,
             }
-        if is_node(name):
-            return {**load_context(name), "TLSMaterial": {}, "Storage": _IN_MEMORY}
-        meta_dir, tls_dir = context_dirs(name)
+        if is_node(name, call.selection):
+            return {**load_context(name, call.selection), "TLSMaterial": {}, "Storage": _IN_MEMORY}
+        meta_dir, tls_dir = context_dirs(name, call.selection)
         docker = tls_dir / "docker"
         files = sorted(file.name for file in docker.iterdir()) if docker.is_dir() else []
         return {
-            **load_context(name),
+            **load_context(name, call.selection),
             "TLSMaterial": {"docker": files} if files else {},
             "Storage": {"MetadataPath": str(meta_dir), "TLSPath": str(tls_dir)},
         }

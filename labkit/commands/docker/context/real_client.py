@@ -15,34 +15,36 @@ from pathlib import Path
 from labkit.base.errors import CommandError
 from labkit.base.files.stored_file import locked, replace_file
 from labkit.base.lab.paths import LabPaths
-from labkit.client.endpoint import docker_config_dir, load_config
 from labkit.client.node_contexts import NODE_MARK, node_contexts
+from labkit.client.selection import Selection
 
 _MAY_HOLD_SECRETS = ("auths", "proxies", "HttpHeaders")
 _LINKED = ("cli-plugins", "*.pem", "contexts/meta/*/meta.json", "contexts/tls/*/docker/*")
 
 
-def _lab_config_dir() -> Path:
-    return LabPaths.from_environment().home / "docker-config"
+def _lab_config_dir(paths: LabPaths) -> Path:
+    return paths.home / "docker-config"
 
 
-def hides_own_config() -> bool:
+def hides_own_config(selection: Selection | None = None) -> bool:
     """Return whether the lab's directory would replace a chosen one, or hide logins or proxies."""
-    if os.environ.get("DOCKER_CONFIG"):
-        return docker_config_dir() != _lab_config_dir()
-    config = load_config()
+    selection = selection or Selection.from_environment()  # AMBIENT
+    if os.getenv("DOCKER_CONFIG"):
+        return selection.engine.config_dir != _lab_config_dir(selection.paths)
+    config = selection.engine.load_config()
     return any(config.get(key) for key in _MAY_HOLD_SECRETS)
 
 
-def write_lab_config() -> Path:
+def write_lab_config(selection: Selection | None = None) -> Path:
     """Bring the lab's directory up to date and return it. Raises CommandError."""
-    directory = _lab_config_dir()
+    selection = selection or Selection.from_environment()  # AMBIENT
+    directory = _lab_config_dir(selection.paths)
     try:
         with locked(directory / "config.json"):
             _remove_derived_files(directory)
-            if docker_config_dir() != directory:
-                _inherit(docker_config_dir(), directory)
-            for name, metadata in node_contexts().items():
+            if selection.engine.config_dir != directory:
+                _inherit(selection.engine.config_dir, directory, selection)
+            for name, metadata in node_contexts(selection.paths).items():
                 key = hashlib.sha256(name.encode()).hexdigest()
                 file = directory / "contexts" / "meta" / key / "meta.json"
                 if not file.exists():
@@ -63,10 +65,14 @@ def _remove_derived_files(directory: Path) -> None:
             path.unlink()
 
 
-def _inherit(own: Path, directory: Path) -> None:
+def _inherit(own: Path, directory: Path, selection: Selection) -> None:
     if not (directory / "config.json").exists():  # later, it may hold the user's changes
         omitted = (*_MAY_HOLD_SECRETS, "currentContext")
-        settings = {key: value for key, value in load_config().items() if key not in omitted}
+        settings = {
+            key: value
+            for key, value in selection.engine.load_config().items()
+            if key not in omitted
+        }
         if not shutil.which(f"docker-credential-{settings.get('credsStore')}"):
             settings.pop("credsStore", None)  # Compose would refuse every pull
         replace_file(directory / "config.json", json.dumps(settings))

@@ -22,14 +22,8 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import CommandError
 from labkit.base.files.stored_file import locked, replace_file
 from labkit.base.files.text_files import read_bytes
-from labkit.client.endpoint import (
-    current_context,
-    defaults_to_lab,
-    docker_config_dir,
-    read_config,
-    read_contexts,
-)
 from labkit.client.node_contexts import NODE_MARK, node_contexts, select_lesson_context, select_node
+from labkit.client.selection import Selection
 from labkit.commands.docker.registry.credentials import config_lock, write_config
 
 if TYPE_CHECKING:
@@ -45,29 +39,36 @@ _KEYS = frozenset({"from", "host", "skip-tls-verify", *_FILES})
 _BYTES_MAX = 10 * 1024 * 1024
 
 
-def context_dirs(name: str) -> tuple[Path, Path]:
+def context_dirs(name: str, selection: Selection | None = None) -> tuple[Path, Path]:
     """Return the directories of a context's metadata and of its certificates."""
+    selection = selection or Selection.from_environment()  # AMBIENT
     key = hashlib.sha256(name.encode()).hexdigest()
-    root = docker_config_dir() / "contexts"
+    root = selection.engine.config_dir / "contexts"
     return root / "meta" / key, root / "tls" / key
 
 
-def all_contexts() -> dict[str, dict[str, Any]]:
+def all_contexts(selection: Selection | None = None) -> dict[str, dict[str, Any]]:
     """Return the lab's nodes and the stored contexts, which hide nodes of the same name."""
-    return node_contexts() | read_contexts()
+    selection = selection or Selection.from_environment()  # AMBIENT
+    return node_contexts(selection.paths) | selection.engine.read_contexts()
 
 
-def is_node(name: str) -> bool:
+def is_node(name: str, selection: Selection | None = None) -> bool:
     """Return whether a context's name means a node of the lab."""
-    return name in node_contexts() and (defaults_to_lab() or not _exists(name))
+    selection = selection or Selection.from_environment()  # AMBIENT
+    return name in node_contexts(selection.paths) and (
+        selection.engine.defaults_to_lab or not _exists(name, selection)
+    )
 
 
-def load_context(name: str) -> dict[str, Any]:
+def load_context(name: str, selection: Selection | None = None) -> dict[str, Any]:
     """Return a context's metadata. Raises CommandError with the Docker CLI's message."""
-    metadata = all_contexts().get(name)
+    selection = selection or Selection.from_environment()  # AMBIENT
+    metadata = all_contexts(selection).get(name)
     if metadata is None:
+        meta_dir, _ = context_dirs(name, selection)
         raise CommandError(
-            f'context "{name}": context not found: open {context_dirs(name)[0]}/meta.json: '
+            f'context "{name}": context not found: open {meta_dir}/meta.json: '
             "no such file or directory",
             hint="docker context ls shows the contexts that exist",
         )
@@ -96,7 +97,7 @@ def _metadata_of(call: Call, name: str) -> dict[str, Any]:
             "Metadata": {"Description": "Current DOCKER_HOST based configuration"},
             "Endpoints": {"docker": _default_endpoint(call)},
         }
-    return load_context(name)
+    return load_context(name, call.selection)
 
 
 def _endpoint(
@@ -138,9 +139,11 @@ def _options(call: Call) -> dict[str, str]:
     )
 
 
-def _write(name: str, meta: Mapping[str, Any], certificates: Mapping[str, bytes]) -> None:
+def _write(
+    name: str, meta: Mapping[str, Any], certificates: Mapping[str, bytes], selection: Selection
+) -> None:
     """Store a context, replacing its previous content."""
-    meta_dir, tls_dir = context_dirs(name)
+    meta_dir, tls_dir = context_dirs(name, selection)
     try:
         meta_dir.mkdir(parents=True, exist_ok=True)
         with locked(meta_dir / "meta.json"):
@@ -160,50 +163,52 @@ def _write(name: str, meta: Mapping[str, Any], certificates: Mapping[str, bytes]
         raise CommandError(f"cannot write {meta_dir}: {error.strerror}") from None
 
 
-def _certificates(name: str) -> dict[str, bytes]:
-    tls_dir = context_dirs(name)[1] / "docker"
+def _certificates(name: str, selection: Selection) -> dict[str, bytes]:
+    tls_dir = context_dirs(name, selection)[1] / "docker"
     if not tls_dir.is_dir():
         return {}
     return {file.name: file.read_bytes() for file in sorted(tls_dir.iterdir()) if file.is_file()}
 
 
-def _exists(name: str) -> bool:
-    return name in read_contexts()
+def _exists(name: str, selection: Selection) -> bool:
+    return name in selection.engine.read_contexts()
 
 
 def create(call: Call) -> None:
     """Create a context from options or as a copy of another."""
     name, flags = call.args[0], call.flags
     _check_name(name)
-    if _exists(name):
+    if _exists(name, call.selection):
         raise CommandError(f'context "{name}" already exists')
     source = flags["from"]
     if flags["docker"]:
         endpoint, new_certificates = _endpoint(call, _options(call))
         certificates = (
-            _certificates(_options(call)["from"]) if new_certificates is None else new_certificates
+            _certificates(_options(call)["from"], call.selection)
+            if new_certificates is None
+            else new_certificates
         )
         metadata: dict[str, Any] = {}
     else:
         base = _metadata_of(call, source or current_name(call))
         endpoint = base["Endpoints"]["docker"]
         metadata = dict(base.get("Metadata") or {})
-        certificates = _certificates(source or current_name(call))
+        certificates = _certificates(source or current_name(call), call.selection)
     if flags["description"]:
         metadata["Description"] = flags["description"]
     meta = {"Name": name, "Metadata": metadata, "Endpoints": {"docker": endpoint}}
-    _write(name, meta, certificates)
+    _write(name, meta, certificates, call.selection)
     call.surface.out(f"{name}\n")
     call.surface.err(f'Successfully created context "{name}"\n')
 
 
 def current_name(call: Call) -> str:
     """Return the name of the context that a command uses."""
-    return call.client.context_name or current_context()
+    return call.client.context_name or call.selection.current_context()
 
 
-def _refuse_node(name: str) -> None:
-    if is_node(name):
+def _refuse_node(name: str, selection: Selection) -> None:
+    if is_node(name, selection):
         raise CommandError(
             f'context "{name}" is a node of the lab, and lasts as long as that node',
             hint=f"`docker context create NAME --from {quote(name)}` makes a copy of your own",
@@ -214,18 +219,20 @@ def update(call: Call) -> None:
     """Change a context's description or its engine."""
     name, flags = call.args[0], call.flags
     _check_name(name)
-    _refuse_node(name)
-    meta = dict(load_context(name))
-    certificates = _certificates(name)
+    _refuse_node(name, call.selection)
+    meta = dict(load_context(name, call.selection))
+    certificates = _certificates(name, call.selection)
     if flags["description"]:
         meta["Metadata"] = {**(meta.get("Metadata") or {}), "Description": flags["description"]}
     if flags["docker"]:
         endpoint, new_certificates = _endpoint(call, _options(call))
         certificates = (
-            _certificates(_options(call)["from"]) if new_certificates is None else new_certificates
+            _certificates(_options(call)["from"], call.selection)
+            if new_certificates is None
+            else new_certificates
         )
         meta["Endpoints"] = {**(meta.get("Endpoints") or {}), "docker": endpoint}
-    _write(name, meta, certificates)
+    _write(name, meta, certificates, call.selection)
     call.surface.out(f"{name}\n")
     call.surface.err(f'Successfully updated context "{name}"\n')
 
@@ -250,39 +257,40 @@ def _remove(call: Call, name: str, current: str) -> None:
     force = call.flags["force"]
     if name == "default":
         raise CommandError('context "default" cannot be removed')
-    if not _exists(name):
+    if not _exists(name, call.selection):
         if force:
             return
-        _refuse_node(name)
+        _refuse_node(name, call.selection)
         raise CommandError(f'context "{name}" does not exist')
     if name == current:
         if not force:
             raise CommandError(f'context "{name}" is in use, set -f flag to force remove')
-        set_current("default")
-    for directory in context_dirs(name):
+        set_current("default", call.selection)
+    for directory in context_dirs(name, call.selection):
         shutil.rmtree(directory, ignore_errors=True)
 
 
-def set_current(name: str) -> None:
+def set_current(name: str, selection: Selection | None = None) -> None:
     """Select a context: a node in the lab, another in Docker's file. Raises CommandError."""
-    if is_node(name):
-        select_node(name)
+    selection = selection or Selection.from_environment()  # AMBIENT
+    if is_node(name, selection):
+        select_node(name, selection.paths)
         return
-    select_node("")
-    if defaults_to_lab():
-        select_lesson_context(name)
+    select_node("", selection.paths)
+    if selection.engine.defaults_to_lab:
+        select_lesson_context(name, selection.paths)
         return
-    if name == "default" and not os.path.exists(docker_config_dir() / "config.json"):
+    if name == "default" and not os.path.exists(selection.engine.config_dir / "config.json"):
         return
-    with config_lock():
-        config = read_config()
+    with config_lock(selection):
+        config = selection.engine.read_config()
         if config.get("currentContext", "default") == name:
             return
         if name == "default":
             config.pop("currentContext", None)
         else:
             config["currentContext"] = name
-        write_config(config)
+        write_config(config, selection)
 
 
 # -- archives ------------------------------------------------------------------------------
@@ -294,7 +302,7 @@ def export(call: Call) -> None:
     target = call.args[1] if len(call.args) > 1 else f"{name}.dockercontext"
     if name != "default":
         _check_name(name)
-    content = _archive(_metadata_of(call, name), _certificates(name))
+    content = _archive(_metadata_of(call, name), _certificates(name, call.selection))
     if target == "-":
         if call.surface.stdout_is_terminal:
             raise CommandError("cowardly refusing to export to a terminal, specify a file path")
@@ -331,7 +339,7 @@ def _add(tar: tarfile.TarFile, name: str, content: bytes, mode: int) -> None:
 def import_context(call: Call) -> None:
     """Create a context from an archive written by `context export`."""
     name, source = call.args
-    if _exists(name):
+    if _exists(name, call.selection):
         raise CommandError(f'context "{name}" already exists')
     if source == "-":
         if call.surface.stdin is None:
@@ -360,7 +368,7 @@ def import_context(call: Call) -> None:
         for path, data in members.items()
         if path.startswith(prefix) and "/" not in path.removeprefix(prefix)
     }
-    _write(name, meta, certificates)
+    _write(name, meta, certificates, call.selection)
     call.surface.out(f"{name}\n")
     call.surface.err(f'Successfully imported context "{name}"\n')
 

@@ -11,7 +11,6 @@ from typing import Any
 from labkit.base.dockerapi.ids import short_id
 from labkit.base.dockerapi.quantities import format_age, format_size
 from labkit.base.go.strconv import go_quote
-from labkit.client.endpoint import load_config
 from labkit.commands.grammar.formatting import ListingFormat, ellipsis
 from labkit.commands.grammar.tree import Call
 
@@ -344,4 +343,8 @@ def listing_template(call: Call, configured: str) -> str:
     """Return the --format template, or else the default from Docker's config.json."""
     if call.flags["format"]:
         return str(call.flags["format"])
-    return "" if call.flags.get("quiet") else str(load_config().get(configured) or "")
+    return (
+        ""
+        if call.flags.get("quiet")
+        else str(call.selection.engine.load_config().get(configured) or "")
+    )

@@ -164,8 +164,8 @@ def _send(
     upload = _prepare_upload(call, _uncounted if compress else progress.add, stack, dockerfile_data)
     chunks = _compressed(upload.pieces, progress.add) if compress else upload.pieces
     headers = {
-        **credentials.header_fields(),
-        **credentials.auth_headers(),
+        **credentials.header_fields(call.selection),
+        **credentials.auth_headers(call.selection),
         "Content-Type": "application/x-tar",
         **secret_header(call),
     }
@@ -351,11 +351,11 @@ def _last(make: Callable[[], bytes]) -> Iterator[bytes]:
 def _query(call: Call) -> dict[str, Any]:
     """Return the query of `POST /build`, omitting options that were not set."""
     flags = call.flags
-    arguments = dict(credentials.proxy_arguments(call.client.address))
+    arguments = dict(credentials.proxy_arguments(call.client.address, call.selection))
     build_args: dict[str, str | None] = dict(arguments)
     for text in flags["build-arg"]:
         name, equals, value = text.partition("=")
-        build_args[name] = value if equals else os.environ.get(name)
+        build_args[name] = value if equals else os.getenv(name)
     labels = {}
     for text in flags["label"]:
         name, _, value = text.partition("=")

@@ -136,7 +136,7 @@ def _destination(call: Call, kind: str, destination: str) -> str:
 def _push(call: Call, tag: str, report: Report) -> None:
     name = parse_image_name(tag)
     query = {"tag": name.tag or "latest"}
-    headers = auth_header(name.domain)
+    headers = auth_header(name.domain, call.selection)
     for line in call.client.stream(
         "POST", f"/images/{name.name}/push", query=query, headers=headers
     ):

@@ -8,11 +8,11 @@ from __future__ import annotations
 import base64
 import csv
 import json
-import os
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError
 from labkit.base.files.text_files import read_bytes
+from labkit.base.variables import ENVIRONMENT
 
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
@@ -57,8 +57,8 @@ def _read_secret(call: Call, text: str) -> tuple[str, bytes]:
     if not name:
         raise CommandError(f"a secret needs an id: --secret id=NAME,src=FILE, not {text!r}")
     variable = values.get("env") or (name if "src" not in values else "")
-    if variable and variable in os.environ:
-        return name, os.environ[variable].encode(errors="surrogateescape")
+    if variable and variable in ENVIRONMENT:
+        return name, ENVIRONMENT[variable].encode(errors="surrogateescape")
     if "env" in values or values.get("type") == "env":
         raise CommandError(f"secret {name}: environment variable {variable or name} is not set")
     try:

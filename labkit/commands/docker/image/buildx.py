@@ -43,7 +43,7 @@ class _BuildFailed(CommandError):
 def build(call: Call) -> int:
     """Build an image from a Dockerfile."""
     buildx_flags = [f"--{name}" for name in _BUILDX_FLAGS if call.flags.given(name)]
-    is_disabled = os.environ.get("DOCKER_BUILDKIT", "").lower() in ("0", "false")
+    is_disabled = os.getenv("DOCKER_BUILDKIT", "").lower() in ("0", "false")
     # Only the classic builder has intermediate containers to keep.
     asks_classic = is_disabled or not call.flags["rm"] or call.flags["squash"]
     if asks_classic and not buildx_flags and "buildx" not in call.name:
@@ -141,7 +141,7 @@ def _progress_mode(call: Call) -> str:
             raise CommandError(f"progress={mode} and quiet cannot be used together")
         return "quiet"
     if mode == "auto":
-        mode = os.environ.get("BUILDKIT_PROGRESS") or mode
+        mode = os.getenv("BUILDKIT_PROGRESS") or mode
     if mode not in ("auto", "none", "plain", "quiet", "tty"):
         raise CommandError(
             f"invalid progress mode {mode}", hint="the modes are auto, plain, tty, quiet and none"

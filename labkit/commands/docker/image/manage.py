@@ -63,7 +63,7 @@ def pull_image(
         "tag": tag or None,
         "platform": platform or None,
     }
-    with registry_login(name.domain) as headers:
+    with registry_login(name.domain, client.selection) as headers:
         messages = client.stream("POST", "/images/create", query=query, headers=headers)
         show_progress(messages, surface, to_stderr=to_stderr, quiet=quiet)
 
@@ -104,7 +104,7 @@ def push(call: Call) -> None:
         call.surface.out("Using default tag: latest\n")
     path = f"/images/{name.name}/push"
     query = {"tag": tag_name, **platform_query(call.flags["platform"])}
-    with registry_login(name.domain) as headers:
+    with registry_login(name.domain, call.selection) as headers:
         messages = call.client.stream("POST", path, query=query, headers=headers)
         show_progress(messages, call.surface, quiet=call.flags["quiet"])
     if call.flags["quiet"]:

@@ -15,6 +15,7 @@ from typing import Any
 
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.files.text_files import SETTINGS_BYTES_MAX, decode, read_bytes, read_text
+from labkit.base.variables import ENVIRONMENT
 from labkit.commands.docker.options.networks import endpoints
 from labkit.commands.docker.options.ports import exposed, published
 from labkit.commands.grammar.flags import Flags
@@ -143,8 +144,8 @@ def _file_values(
                 raise CommandError(f"invalid env file ({name}): no variable name on line '{line}'")
             if equals:
                 values.append(line)
-            elif from_environment and key in os.environ:
-                values.append(f"{key}={os.environ[key]}")
+            elif from_environment and key in ENVIRONMENT:
+                values.append(f"{key}={ENVIRONMENT[key]}")
             elif not from_environment:
                 values.append(line)
     return values

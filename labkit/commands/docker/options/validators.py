@@ -6,13 +6,13 @@ Each function converts the text of one flag to its value, or raises ValueError w
 from __future__ import annotations
 
 import ipaddress
-import os
 import re
 from typing import Any
 
 from labkit.base.dockerapi.quantities import parse_bytes
 from labkit.base.errors import InvalidParameter
 from labkit.base.go.strconv import go_quote, parse_uint
+from labkit.base.variables import ENVIRONMENT
 from labkit.commands.docker.options.mounts import parse_mount, parse_network
 from labkit.commands.grammar.flags import Validators
 
@@ -50,8 +50,8 @@ def validate_environment(text: str) -> str:
     name, equals, _ = text.partition("=")
     if not name:
         raise ValueError(f"invalid environment variable: {text}")
-    if not equals and name in os.environ:
-        return f"{name}={os.environ[name]}"
+    if not equals and name in ENVIRONMENT:
+        return f"{name}={ENVIRONMENT[name]}"
     return text
 
 

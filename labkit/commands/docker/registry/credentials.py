@@ -21,7 +21,7 @@ from typing import Any
 
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.files.stored_file import locked, replace_file
-from labkit.client.endpoint import defaults_to_lab, docker_config_dir, load_config, read_config
+from labkit.client.selection import Selection
 
 INDEX_SERVER = "https://index.docker.io/v1/"
 _TOKEN_USER = "<token>"  # noqa: S105 - the name under which helpers keep identity tokens
@@ -67,14 +67,14 @@ def _helper(config: Mapping[str, Any], server: str) -> str:
     return str(config.get("credsStore") or "")
 
 
-def _helper_hint(name: str) -> str:
+def _helper_hint(name: str, selection: Selection) -> str:
     return (
         f'start the program behind docker-credential-{name}, or remove "{name}" from credsStore '
-        f"or credHelpers in {docker_config_dir() / 'config.json'} and run docker login"
+        f"or credHelpers in {selection.engine.config_dir / 'config.json'} and run docker login"
     )
 
 
-def _run_helper(name: str, action: str, stdin: str) -> str:
+def _run_helper(name: str, action: str, stdin: str, selection: Selection) -> str:
     """Run a credential helper and return its output. Raises CommandError if it fails."""
     if not name or "/" in name:
         raise CommandError(f"invalid credential helper: {name!r}")
@@ -83,6 +83,7 @@ def _run_helper(name: str, action: str, stdin: str) -> str:
         process = subprocess.run(
             [program, action],
             input=stdin.encode(),
+            env=selection.environment(),
             capture_output=True,
             timeout=_HELPER_S,
             check=False,
@@ -109,12 +110,13 @@ def _decode_auth(server: str, entry: Mapping[str, Any]) -> Credentials:
     return Credentials(server, user, password.strip("\0"), token)
 
 
-def credentials_for(server: str) -> Credentials | None:
+def credentials_for(server: str, selection: Selection | None = None) -> Credentials | None:
     """Return the credentials for the registry key `server`, from its helper if it has one."""
-    config = load_config()
+    selection = selection or Selection.from_environment()  # AMBIENT
+    config = selection.engine.load_config()
     helper = _helper(config, server)
     if helper:
-        return _from_helper(helper, server)
+        return _from_helper(helper, server, selection)
     auths = config.get("auths")
     if not isinstance(auths, dict):
         return None
@@ -125,29 +127,31 @@ def credentials_for(server: str) -> Credentials | None:
     return None
 
 
-def _from_helper(helper: str, server: str) -> Credentials | None:
+def _from_helper(helper: str, server: str, selection: Selection) -> Credentials | None:
     try:
-        response = json.loads(_run_helper(helper, "get", server))
+        response = json.loads(_run_helper(helper, "get", server, selection))
         user, secret = str(response["Username"]), str(response["Secret"])
     except CommandError as error:
         if _MISSING in error.message:
             return None
         raise CommandError(
-            f"error getting credentials - err: {error.message}", hint=_helper_hint(helper)
+            f"error getting credentials - err: {error.message}",
+            hint=_helper_hint(helper, selection),
         ) from None
     except (ValueError, KeyError, TypeError):
         raise CommandError(
             f"error getting credentials: docker-credential-{helper} returned invalid JSON",
-            hint=_helper_hint(helper),
+            hint=_helper_hint(helper, selection),
         ) from None
     if user == _TOKEN_USER:
         return Credentials(server, token=secret)
     return Credentials(server, user, secret)
 
 
-def all_credentials() -> dict[str, Credentials]:
+def all_credentials(selection: Selection | None = None) -> dict[str, Credentials]:
     """Return the credentials of all registries, because a build may pull from any of them."""
-    config = load_config()
+    selection = selection or Selection.from_environment()  # AMBIENT
+    config = selection.engine.load_config()
     auths = config.get("auths")
     names = [name for name in auths if isinstance(name, str)] if isinstance(auths, dict) else []
     helpers = config.get("credHelpers")
@@ -156,12 +160,14 @@ def all_credentials() -> dict[str, Credentials]:
     if store:
         with suppress(CommandError, ValueError, AttributeError):
             names += [
-                name for name in json.loads(_run_helper(store, "list", "")) if name not in names
+                name
+                for name in json.loads(_run_helper(store, "list", "", selection))
+                if name not in names
             ]
     credentials: dict[str, Credentials] = {}
     for name in sorted(names):
         with suppress(CommandError):
-            entry = credentials_for(name)
+            entry = credentials_for(name, selection)
             if entry is not None:
                 credentials[name] = entry
     return credentials
@@ -173,15 +179,16 @@ def encode_header(value: Any) -> str:
 
 
 @contextmanager
-def registry_login(domain: str) -> Iterator[dict[str, str]]:
+def registry_login(domain: str, selection: Selection | None = None) -> Iterator[dict[str, str]]:
     """Yield the X-Registry-Auth header for a request about an image in `domain`.
 
     A removed Docker Desktop leaves the name of its helper, and most images need no login. So a
     helper's failure makes the request anonymous, and is reported only if the registry refuses that.
     """
+    selection = selection or Selection.from_environment()  # AMBIENT
     credentials, failure = None, ""
     try:
-        credentials = credentials_for(INDEX_SERVER if domain == "docker.io" else domain)
+        credentials = credentials_for(INDEX_SERVER if domain == "docker.io" else domain, selection)
     except CommandError as error:
         failure = f"{error.hint}. No login was sent: {error.message}"
     try:
@@ -192,21 +199,26 @@ def registry_login(domain: str) -> Iterator[dict[str, str]]:
         raise
 
 
-def auth_header(domain: str) -> dict[str, str]:
+def auth_header(domain: str, selection: Selection | None = None) -> dict[str, str]:
     """Return the header of `registry_login`."""
-    with registry_login(domain) as header:
+    selection = selection or Selection.from_environment()  # AMBIENT
+    with registry_login(domain, selection) as header:
         return header
 
 
-def auth_headers() -> dict[str, str]:
+def auth_headers(selection: Selection | None = None) -> dict[str, str]:
     """Return the X-Registry-Config header for a build."""
-    auth_configs = {name: credentials.fields() for name, credentials in all_credentials().items()}
+    selection = selection or Selection.from_environment()  # AMBIENT
+    auth_configs = {
+        name: credentials.fields() for name, credentials in all_credentials(selection).items()
+    }
     return {"X-Registry-Config": encode_header(auth_configs)}
 
 
-def header_fields() -> dict[str, str]:
+def header_fields(selection: Selection | None = None) -> dict[str, str]:
     """Return the configuration's custom HttpHeaders, except User-Agent."""
-    headers = load_config().get("HttpHeaders")
+    selection = selection or Selection.from_environment()  # AMBIENT
+    headers = selection.engine.load_config().get("HttpHeaders")
     if not isinstance(headers, dict):
         return {}
     return {
@@ -216,11 +228,12 @@ def header_fields() -> dict[str, str]:
     }
 
 
-def proxy_arguments(address: str) -> dict[str, str]:
+def proxy_arguments(address: str, selection: Selection | None = None) -> dict[str, str]:
     """Return the build arguments from `proxies`, each name in upper and lower case."""
-    if defaults_to_lab() and (os.environ.get("https_proxy") or os.environ.get("HTTPS_PROXY")):
+    selection = selection or Selection.from_environment()  # AMBIENT
+    if selection.engine.defaults_to_lab and (os.getenv("https_proxy") or os.getenv("HTTPS_PROXY")):
         return {}  # a lesson's packages come through the lab's index, which uses the shell's proxy
-    proxies = load_config().get("proxies")
+    proxies = selection.engine.load_config().get("proxies")
     if not isinstance(proxies, dict):
         return {}
     settings = proxies.get(address) or proxies.get("default")
@@ -235,32 +248,40 @@ def proxy_arguments(address: str) -> dict[str, str]:
     return build_args
 
 
-def add_proxy_variables(config: dict[str, Any], address: str) -> None:
+def add_proxy_variables(
+    config: dict[str, Any], address: str, selection: Selection | None = None
+) -> None:
     """Add the variables from `proxies` to a container's configuration, unless it sets them."""
+    selection = selection or Selection.from_environment()  # AMBIENT
     own_names = {entry.partition("=")[0] for entry in config.get("Env") or ()}
-    for name, value in proxy_arguments(address).items():
-        if name not in own_names and not _is_set_aside(name):
+    for name, value in proxy_arguments(address, selection).items():
+        if name not in own_names and not _is_set_aside(name, selection):
             config["Env"] = [*(config.get("Env") or ()), f"{name}={value}"]
 
 
-def _is_set_aside(name: str) -> bool:
+def _is_set_aside(name: str, selection: Selection) -> bool:
     """A lesson's containers call each other over HTTP, and BusyBox's wget ignores `no_proxy`."""
-    from labkit.client.inherited import is_in_lesson
 
-    return name.lower() in ("http_proxy", "all_proxy") and is_in_lesson()
+    return name.lower() in ("http_proxy", "all_proxy") and selection.is_in_lesson
 
 
 # -- storing credentials -------------------------------------------------------------------
 
 
-def plaintext_store_path(server: str) -> Path | None:
+def plaintext_store_path(server: str, selection: Selection | None = None) -> Path | None:
     """Return the file that would store this registry's password unencrypted; None with a helper."""
-    return None if _helper(load_config(), server) else docker_config_dir() / "config.json"
+    selection = selection or Selection.from_environment()  # AMBIENT
+    return (
+        None
+        if _helper(selection.engine.load_config(), server)
+        else selection.engine.config_dir / "config.json"
+    )
 
 
-def store(found: Credentials) -> None:
+def store(found: Credentials, selection: Selection | None = None) -> None:
     """Save credentials. Raises CommandError if the helper or the write fails."""
-    config = read_config()
+    selection = selection or Selection.from_environment()  # AMBIENT
+    config = selection.engine.read_config()
     helper = _helper(config, found.server)
     if helper:
         secret = {
@@ -269,10 +290,13 @@ def store(found: Credentials) -> None:
             "Secret": found.token or found.password,
         }
         try:
-            _run_helper(helper, "store", json.dumps(secret, separators=(",", ":")) + "\n")
+            _run_helper(
+                helper, "store", json.dumps(secret, separators=(",", ":")) + "\n", selection
+            )
         except CommandError as error:
             raise CommandError(
-                f"error storing credentials - err: {error.message}", hint=_helper_hint(helper)
+                f"error storing credentials - err: {error.message}",
+                hint=_helper_hint(helper, selection),
             ) from None
         entry: dict[str, str] = {}
     else:
@@ -281,15 +305,18 @@ def store(found: Credentials) -> None:
         entry = {"auth": base64.b64encode(text.encode()).decode()}
         if found.token:
             entry["identitytoken"] = found.token
-    with config_lock():
-        config = read_config()  # a helper may have waited for the user meanwhile
+    with config_lock(selection):
+        config = selection.engine.read_config()  # a helper may have waited for the user meanwhile
         auths = config["auths"] if isinstance(config.get("auths"), dict) else {}
-        write_config({**config, "auths": dict(sorted({**auths, found.server: entry}.items()))})
+        write_config(
+            {**config, "auths": dict(sorted({**auths, found.server: entry}.items()))}, selection
+        )
 
 
-def erase(server: str) -> None:
+def erase(server: str, selection: Selection | None = None) -> None:
     """Delete a registry's credentials under every spelling of its address."""
-    config = read_config()
+    selection = selection or Selection.from_environment()  # AMBIENT
+    config = selection.engine.read_config()
     key = registry_key(server)
     spellings = [server]
     if key != INDEX_SERVER:
@@ -298,24 +325,25 @@ def erase(server: str) -> None:
     if helper:
         try:
             for name in spellings:
-                _run_helper(helper, "erase", name)
+                _run_helper(helper, "erase", name, selection)
         except CommandError as error:
             if _MISSING not in error.message:
                 raise CommandError(f"error erasing credentials - err: {error.message}") from None
-    if not (docker_config_dir() / "config.json").exists():
+    if not (selection.engine.config_dir / "config.json").exists():
         return
-    with config_lock():
-        config = read_config()
+    with config_lock(selection):
+        config = selection.engine.read_config()
         auths = config.get("auths")
         if isinstance(auths, dict) and set(spellings) & set(auths):
             kept = {name: entry for name, entry in auths.items() if name not in spellings}
-            write_config({**config, "auths": kept})
+            write_config({**config, "auths": kept}, selection)
 
 
 @contextmanager
-def config_lock() -> Iterator[None]:
+def config_lock(selection: Selection | None = None) -> Iterator[None]:
     """Exclude other labkit commands that change config.json. Raises CommandError."""
-    path = docker_config_dir() / "config.json"
+    selection = selection or Selection.from_environment()  # AMBIENT
+    path = selection.engine.config_dir / "config.json"
     try:
         with locked(path):
             yield
@@ -323,9 +351,10 @@ def config_lock() -> Iterator[None]:
         raise CommandError(f"open {path}: {(error.strerror or '').lower()}") from None
 
 
-def write_config(config: Mapping[str, Any]) -> None:
+def write_config(config: Mapping[str, Any], selection: Selection | None = None) -> None:
     """Replace config.json atomically, keeping its mode; a new file gets mode 0600."""
-    path = docker_config_dir() / "config.json"
+    selection = selection or Selection.from_environment()  # AMBIENT
+    path = selection.engine.config_dir / "config.json"
     pruned = {key: value for key, value in config.items() if value != {} or key == "auths"}
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)

@@ -34,18 +34,18 @@ def login(call: Call) -> None:
     server = registry_key(call.args[0] if call.args else "")
     user, password = _credentials_from_flags(call)
     if not user and not password:
-        stored = credentials.credentials_for(server)
+        stored = credentials.credentials_for(server, call.selection)
         if stored is not None and _login_with_stored(call, stored):
             return
     if not user or not password:
         user, password = _prompt_credentials(call, user, password)
     response = _authenticate(call, Credentials(server, user, password))
     token = str(response.get("IdentityToken") or "")
-    plaintext_path = credentials.plaintext_store_path(server)
+    plaintext_path = credentials.plaintext_store_path(server, call.selection)
     if plaintext_path is not None and not token:
         call.surface.err(_UNENCRYPTED_WARNING.format(path=plaintext_path))
     try:
-        credentials.store(Credentials(server, user, password, token))
+        credentials.store(Credentials(server, user, password, token), call.selection)
     except CommandError as error:
         raise CommandError(f"Error saving credentials: {error.message}", hint=error.hint) from None
     _print_status(call, response)
@@ -123,6 +123,6 @@ def logout(call: Call) -> None:
     key = registry_key(server)
     call.surface.out(f"Removing login credentials for {key}\n")
     try:
-        credentials.erase(server)
+        credentials.erase(server, call.selection)
     except CommandError as error:
         call.surface.err(f"WARNING: could not erase credentials:\n{error.message}\n")

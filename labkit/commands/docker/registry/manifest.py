@@ -35,7 +35,7 @@ def inspect(call: Call) -> None:
     from labkit.client import ApiError, LabClient
 
     name = parse_image_name(call.args[0])
-    lab = LabClient()
+    lab = LabClient(call.selection)
     lab.wake = call.client.wake
     try:
         manifest = _fetch(lab, call, name, f"@{name.digest}" if name.digest else _tag(name))
@@ -69,7 +69,7 @@ def _fetch(
             "insecure": call.flags["insecure"],
             "config": config,
         },
-        headers=auth_header(name.domain),
+        headers=auth_header(name.domain, lab.selection),
     )
     return str(response.headers["Content-Type"]), response.body
 

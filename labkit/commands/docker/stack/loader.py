@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from labkit.base.errors import CommandError
 from labkit.base.files.text_files import SETTINGS_BYTES_MAX, read_bytes, read_stream
 from labkit.base.types import JsonDict
+from labkit.base.variables import ENVIRONMENT
 from labkit.commands.compose_file import load
 from labkit.commands.compose_file.document import parse
 from labkit.commands.compose_file.locate import read_source
@@ -66,7 +67,7 @@ def request_of(call: Call) -> ProjectOptions:
                 validate(document, interpolates=not call.flags.get("skip-interpolation"))
     return ProjectOptions(
         cwd=call.cwd,
-        environ=os.environ,
+        environ=ENVIRONMENT,
         files=files,
         stdin=stdin,
         project_name=_PROJECT,
@@ -122,7 +123,7 @@ def content_of(section: str, key: str, entry: JsonDict) -> bytes:
     if entry.get("content") is not None:
         return str(entry["content"]).encode()
     if entry.get("environment"):
-        value = os.environ.get(entry["environment"])
+        value = os.getenv(entry["environment"])
         if value is None:
             raise CommandError(f"{section}.{key}: variable {entry['environment']} is not set")
         return value.encode()

@@ -18,7 +18,7 @@ def registry_auth_header(call: Call, image: str) -> dict[str, str]:
     """Return the header with this client's registry credentials, if --with-registry-auth is set."""
     if not call.flags["with-registry-auth"]:
         return {}
-    return auth_header(parse_image_name(image).domain)
+    return auth_header(parse_image_name(image).domain, call.selection)
 
 
 def pin_image_digest(
@@ -66,7 +66,7 @@ def note_if_unpushed(call: Call, spec: Mapping[str, Any]) -> None:
     """Say if a service that was just stored would lack its image on a real swarm."""
     image = (spec["TaskTemplate"].get("ContainerSpec") or {}).get("Image")
     if image and "@" not in image and call.surface.shows_advice and call.client.lab_node:
-        note_unpushed_images([image], "swarm", call.surface)
+        note_unpushed_images([image], "swarm", call.surface, call.selection)
 
 
 def display_image(image: str) -> str:

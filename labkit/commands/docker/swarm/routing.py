@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.output.listing import abbreviate
+from labkit.client.selection import Selection
 
 if TYPE_CHECKING:
     from labkit.base.types import JsonDict
@@ -32,14 +33,14 @@ def client_for(path: str, flags: Flags, client: Client, surface: Surface) -> Cli
         return client
     name = choose_manager(managers, path)
     surface.note(f"sent to {name}, because the lab host is in no swarm")
-    return _node_client(name)
+    return _node_client(name, client.selection)
 
 
-def _node_client(name: str) -> Client:
+def _node_client(name: str, selection: Selection) -> Client:
     from labkit.client import Client
     from labkit.client.node_contexts import node_address
 
-    return Client(node_address(name), name=name)
+    return Client(selection, node_address(name, selection.paths), name=name)
 
 
 def choose_manager(managers: list[JsonDict], path: str) -> str:
@@ -60,7 +61,7 @@ def list_on_manager(client: Client, path: str, query: JsonDict) -> list[JsonDict
     """Return a listing of the swarm that `client` leads to, or none unless it comes promptly."""
     try:
         if managers := managers_elsewhere(client):
-            client = _node_client(choose_manager(managers, path))
+            client = _node_client(choose_manager(managers, path), client.selection)
         with closing(client):
             return list(client.json("GET", path, query=query, timeout_s=_LISTING_TIMEOUT_S))
     except (LabkitError, OSError):
@@ -94,7 +95,7 @@ def managers_elsewhere(client: Client) -> list[JsonDict]:
         return []
     from labkit.client import LabClient
 
-    lab = LabClient()
+    lab = LabClient(client.selection)
     try:
         if client.json("GET", "/info")["Swarm"]["LocalNodeState"] != "inactive":
             return []

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.dockerapi.quantities import format_age
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.types import JsonDict
-from labkit.client.endpoint import load_config
 from labkit.commands.docker.formatter.rows import natural_sort_key
 from labkit.commands.docker.swarm.images import display_image
 from labkit.commands.docker.swarm.lookup import self_id
@@ -126,7 +125,9 @@ def show_tasks(call: Call, kind: str, chosen: Mapping[str, bool]) -> bool:
     named = sorted(
         ((names.task(task), task) for task in tasks), key=lambda pair: natural_sort_key(pair[0])
     )
-    template = flags["format"] or ("" if flags["quiet"] else load_config().get("tasksFormat") or "")
+    template = flags["format"] or (
+        "" if flags["quiet"] else call.selection.engine.load_config().get("tasksFormat") or ""
+    )
     rows = _rows(named, names, truncate=not flags["no-trunc"], indent=template in ("", "table"))
     show(call.surface, _VIEW, rows, template, quiet=flags["quiet"])
     return True

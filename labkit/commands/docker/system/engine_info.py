@@ -322,7 +322,7 @@ def info(call: Call) -> int:
         engine_info = call.client.request("GET", "/info").json()
     except LabkitError as error:
         failure = error
-    debug = bool(os.environ.get("DEBUG"))
+    debug = bool(os.getenv("DEBUG"))
     if template:
         data = {**engine_info, "ClientInfo": {"Debug": debug, **client, "Plugins": []}}
         if template == "json":

@@ -180,7 +180,7 @@ _CONTEXT_COLUMNS = ["CURRENT", "NAME", "CLUSTER", "AUTHINFO", "NAMESPACE"]
 
 
 def _files(call: Call) -> list[Path]:
-    return config_files(call.paths, call.flags["kubeconfig"])
+    return config_files(call.selection, call.flags["kubeconfig"])
 
 
 def _defining_file(call: Call, section: str = "", name: str = "") -> Path:

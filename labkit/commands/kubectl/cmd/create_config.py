@@ -126,7 +126,7 @@ def _parse_env_line(line: str, name: str) -> tuple[str, bytes]:
             if whitespace_hint
             else f"{name} takes lines like NAME=value",
         )
-    return key, (value if equals else os.environ.get(key, "")).encode()
+    return key, (value if equals else os.getenv(key, "")).encode()
 
 
 def _collect_data(call: Call) -> dict[str, bytes]:

@@ -23,6 +23,8 @@ def kustomize(call: Call) -> int:
     """Run `kubectl kustomize`."""
     restrictor = f"--load-restrictor={call.flags['load-restrictor']}"
     directory = call.args[0] if call.args else "."
-    built = build(directory, restrictor, cwd=call.cwd, paths=call.paths, warn=call.surface.err)
+    built = build(
+        directory, restrictor, cwd=call.cwd, paths=call.selection.paths, warn=call.surface.err
+    )
     call.surface.out_bytes(built)
     return 0

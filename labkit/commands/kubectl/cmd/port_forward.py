@@ -91,7 +91,11 @@ def port_forward(call: Call) -> int:
                     ) from None
                 listeners[stack.enter_context(listener)] = port
                 call.out(f"Forwarding from {address}:{listener.getsockname()[1]} -> {port}")
-                link_urls(call.surface, [f"http://localhost:{listener.getsockname()[1]}"])
+                link_urls(
+                    call.surface,
+                    [f"http://localhost:{listener.getsockname()[1]}"],
+                    call.selection.paths,
+                )
         while True:
             for listener in select.select(list(listeners), [], [])[0]:
                 connection, _ = listener.accept()
