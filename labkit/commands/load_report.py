@@ -8,16 +8,21 @@ from collections import Counter
 from collections.abc import Iterator
 
 from labkit.base.output.sanitize import for_terminal
-from labkit.base.types import JsonDict
 from labkit.client.diagnosis.load_results import as_shown, title_of
-from labkit.client.diagnosis.lost_writes import explanation_of, heading_of, totals_of
+from labkit.client.diagnosis.lost_writes import (
+    explanation_of,
+    heading_of,
+    missing_counts,
+    totals_of,
+)
 from labkit.commands.surface import Surface, Table
+from labkit.load.results import DisturbanceResult, LoadSummary, RequestLoss
 
 _WIDTH = 96
 _NOTABLE_STALL_S = 1.0
 
 
-def show_result(load: JsonDict, surface: Surface, *, as_json: bool) -> None:
+def show_result(load: LoadSummary, surface: Surface, *, as_json: bool) -> None:
     """Show the summary of a run that has ended."""
     load = as_shown(load)
     if as_json:
@@ -28,14 +33,14 @@ def show_result(load: JsonDict, surface: Surface, *, as_json: bool) -> None:
         _show_load(load, surface)
 
 
-def show_causes(load: JsonDict, surface: Surface) -> None:
+def show_causes(load: LoadSummary, surface: Surface) -> None:
     """Show the known causes of a run that ended before it had a result."""
     for cause in as_shown(load)["causes"]:
         if cause["cause"] != "unknown":
             surface.err(_explanation(f"{cause['failed']} failed", cause))
 
 
-def _show_load(load: JsonDict, surface: Surface) -> None:
+def _show_load(load: LoadSummary, surface: Surface) -> None:
     """Show a run without disturbances. Only its table goes to stdout, which scripts read."""
     columns = ("SERVICE", "ANSWERED", "FAILED", "P50", "P99", "WHY")
     failures = "; ".join(f"{count} × {reason}" for reason, count in load["failures"].items())
@@ -62,7 +67,7 @@ def _show_load(load: JsonDict, surface: Surface) -> None:
         surface.err(_paragraph(f"Tested {_tested(load)}."))
 
 
-def _show_disturbances(load: JsonDict, surface: Surface) -> None:
+def _show_disturbances(load: LoadSummary, surface: Surface) -> None:
     """Show a row for each disturbance, and explain each cause where it lost the most."""
     results = load["disturbances"]
     columns: tuple[str, ...] = ("DISTURBANCE", "RESULT", "ANSWERED", "FAILED", "WHY")
@@ -100,7 +105,7 @@ def _show_disturbances(load: JsonDict, surface: Surface) -> None:
     surface.out(text + _paragraph(f"{load['service']}: {load['verdict']} ({totals})"))
 
 
-def _writes(load: JsonDict) -> str:
+def _writes(load: LoadSummary) -> str:
     """Return each loss of writes, with the explanation where it first applies, and the totals."""
     text, explained = "", set()
     for cause in load["writes"]["causes"]:
@@ -113,15 +118,14 @@ def _writes(load: JsonDict) -> str:
     return text + _paragraph(totals_of(load["writes"]))
 
 
-def _writes_cell(result: JsonDict) -> str:
+def _writes_cell(result: DisturbanceResult) -> str:
     writes = result.get("writes")
     if writes is None:
         return "-"
-    counts = [f"{writes[key]} {key}" for key in ("lost", "inconsistent", "unread") if writes[key]]
-    return ", ".join(counts) or "none lost"
+    return ", ".join(missing_counts(writes)) or "none lost"
 
 
-def _tested(load: JsonDict) -> str:
+def _tested(load: LoadSummary) -> str:
     """Return what was requested, and the statuses that came back."""
     statuses = ", ".join(f"{count} × status {code}" for code, count in load["statuses"].items())
     request = f"{load.get('method', 'GET')} {load['path']} with Host {load['host']}"
@@ -130,29 +134,28 @@ def _tested(load: JsonDict) -> str:
     return for_terminal(f"{request}: {statuses or 'no response'}")
 
 
-def _row(result: JsonDict, load: JsonDict) -> tuple[str, ...]:
+def _row(result: DisturbanceResult, load: LoadSummary) -> tuple[str, ...]:
     title = title_of(result, load)
     if result["skipped"]:
         return title, "skipped", "-", "-", result["action"]
-    verdict = result["verdict"]
+    verdict: str = result["verdict"]
     if verdict == "recovered":
         verdict += f" in {result['recovery_s']:g} s"
     reasons = [f"{cause['failed']} × {cause['label']}" for cause in result["causes"]]
-    reasons[:0] = dict.fromkeys(
-        cause["label"] for cause in result.get("writes", {}).get("causes", ())
-    )
+    if "writes" in result:
+        reasons[:0] = dict.fromkeys(cause["label"] for cause in result["writes"]["causes"])
     why = "; ".join(reasons) or ("see below" if result["problem"] else "")
     return title, verdict, str(result["answered"]), str(result["failed"]), why
 
 
-def _explanation(heading: str, cause: JsonDict) -> str:
+def _explanation(heading: str, cause: RequestLoss) -> str:
     text = f"{heading}: {cause['sentence']} {cause['remedy']}"
     if late := cause["late"]:
         text += f" (The lab sent {late} of these requests late on purpose, as a real node can.)"
     return _paragraph(text)
 
 
-def _notes(load: JsonDict) -> Iterator[str]:
+def _notes(load: LoadSummary) -> Iterator[str]:
     if load["problem"]:
         yield load["problem"]
     if untested := load.get("untested"):

@@ -6,11 +6,11 @@ each replica was doing, and derives the cause from those two.
 
 Take `labkit load deployment/web --disturb rollout`, on a Deployment without a readiness probe:
 
-    10.0 s  the new Pod web-b becomes ready, at 10.0.0.3    seen by `subject`, which polls the API
+    10.0 s  the new Pod web-b becomes ready, at 10.0.0.3    seen by `watcher`, which polls the API
     10.1 s  a request to 10.0.0.3 is refused                `sender`; `backends` finds the address
     13.0 s  10.0.0.3 answers for the first time             `sender`
 
-`run` stores these events in a `record`. The rest are pure functions of that record. `causes` finds
+These events go into a `record`. The rest are pure functions of that record. `causes` finds
 that web-b was ready before its first answer, and calls the loss `not-listening`. `wording` adds the
 remedy, a readiness probe. `settling` decides when the rollout is over. `verdict` then says
 "failed", because a better manifest would have prevented the loss.
@@ -18,4 +18,7 @@ remedy, a readiness probe. `settling` decides when the rollout is over. `verdict
 With `--read`, each `request` writes an ID of its own. After a disturbance, `write_checker` has the
 `reader` ask for every acknowledged one. `writes` decides which are lost, `write_causes` finds why
 from what each replica's `storage` kept, and `write_report` adds the remedy.
+
+`run` connects the parts: `traffic` keeps a sender running, `tally` counts its results, and
+`watcher` follows the workloads of a `subject`. `results` defines what a run reports.
 """

@@ -24,6 +24,7 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.files.text_files import SETTINGS_BYTES_MAX, read_text
+from labkit.load.options import LoadBody
 from labkit.load.request import ID, Request, parse_read, parse_request
 
 FILE = "labkit.toml"
@@ -86,13 +87,17 @@ class Application:
         """Whether it is the course's poll, of which the milestones know more than a file tells."""
         return self is POLL
 
-    def load_options(self) -> dict[str, Any]:
+    def load_options(self) -> LoadBody:
         """Return its requests as options for POST /v1/loads."""
         if not (self.write and self.read):
-            return {"path": self.health}
-        headers = [f"{name}: {value}" for name, value in self.write.headers]
-        options = {"method": self.write.method, "path": self.write.path, "data": self.write.body}
-        return {**options, "headers": headers, "read": self.read.path}
+            return LoadBody(path=self.health)
+        return LoadBody(
+            method=self.write.method,
+            path=self.write.path,
+            data=self.write.body,
+            headers=[f"{name}: {value}" for name, value in self.write.headers],
+            read=self.read.path,
+        )
 
 
 POLL = Application(

@@ -404,33 +404,50 @@ class _Attribution:
             return Cause(Kind.SWITCHED_OFF)
         if self._record.orchestrator == "compose":
             return Cause(Kind.RESTART, dependency=self._record.name)
-        histories = self._histories.values()
-        last = [item for item in histories if item.was_serving(start - _REPORT_S, start)]
+        histories = list(self._histories.values())
+        last = [history for history in histories if history.was_serving(start - _REPORT_S, start)]
         # The status before an immediate restart looks like a back-off, but only for a moment.
-        for history in (last or histories) if end - start > _REPORT_S else ():
-            states = history.states(start + _REPORT_S, start + _REPORT_S)
-            if any(state.is_backing_off for state in states):
-                return Cause(Kind.BACK_OFF, history.last.name)
+        if end - start > _REPORT_S:
+            for history in last or histories:
+                states = history.states(start + _REPORT_S, start + _REPORT_S)
+                if any(state.is_backing_off for state in states):
+                    return Cause(Kind.BACK_OFF, history.last.name)
         if not last:
             return Cause(Kind.NO_REPLICA)
-        states = [history.states(start, start)[0] for history in last]
-        are_stopping = all(state.is_stopping for state in states)
-        successors = [item for item in histories if start - _REPORT_S < item.changes[0].at <= end]
-        new_versions = {item.first.version for item in successors} - {s.version for s in states}
-        if are_stopping and new_versions:
-            return Cause(Kind.ALL_REPLACED)
-        is_node_down = any(state.is_node_down for state in states)
-        has_crashed = any(abs(at - start) < _REPORT_S for item in last for at, _ in item.crashes)
-        if not (is_node_down or has_crashed or any(state.is_stopping for state in states)):
-            return Cause(Kind.UNREADY)
-        if is_node_down or has_crashed:  # a replica that was already stopping could not take over
-            states = [state for state in states if not state.is_stopping] or states
-        if len(states) == 1:
-            return Cause(Kind.ONE_REPLICA, states[0].name)
-        nodes = {state.node for state in states}
-        # Replicas that stopped for a reason other than a drain are replaced on the same node.
-        replacements = [item for item in successors if item not in last]
-        used = {new.node for item in replacements for new in item.states(start, start + _REPORT_S)}
-        if len(nodes) == 1 and (is_node_down or (are_stopping and nodes.isdisjoint(used))):
-            return Cause(Kind.ONE_NODE, "", states[0].node)
-        return Cause(Kind.NO_REPLICA)
+        successors = [
+            history for history in histories if start - _REPORT_S < history.changes[0].at <= end
+        ]
+        return _why_all_were_lost(last, successors, start)
+
+
+def _why_all_were_lost(last: list[History], successors: list[History], start: float) -> Cause:
+    """Return why the replicas that served `last` were all out of service at `start`."""
+    states = [history.states(start, start)[0] for history in last]
+    stopping = [state for state in states if state.is_stopping]
+    are_all_stopping = stopping == states
+    old_versions = {state.version for state in states}
+    if are_all_stopping and any(new.first.version not in old_versions for new in successors):
+        return Cause(Kind.ALL_REPLACED)
+    is_node_down = any(state.is_node_down for state in states)
+    has_failed = is_node_down or any(_has_crashed_near(history, start) for history in last)
+    if not (has_failed or stopping):
+        return Cause(Kind.UNREADY)
+    if has_failed and not are_all_stopping:  # those that were stopping could not take over
+        states = [state for state in states if not state.is_stopping]
+    if len(states) == 1:
+        return Cause(Kind.ONE_REPLICA, states[0].name)
+    node = states[0].node
+    # Replicas that stopped for a reason other than a drain are replaced on the same node.
+    is_drained = are_all_stopping and node not in _nodes_of_replacements(last, successors, start)
+    if (is_node_down or is_drained) and all(state.node == node for state in states):
+        return Cause(Kind.ONE_NODE, "", node)
+    return Cause(Kind.NO_REPLICA)
+
+
+def _has_crashed_near(history: History, at: float) -> bool:
+    return any(abs(crash.at - at) < _REPORT_S for crash in history.crashes)
+
+
+def _nodes_of_replacements(last: list[History], successors: list[History], at: float) -> set[str]:
+    replacements = [history for history in successors if history not in last]
+    return {state.node for new in replacements for state in new.states(at, at + _REPORT_S)}

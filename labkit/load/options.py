@@ -3,19 +3,30 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import TypedDict
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.types import JsonDict
 from labkit.load.request import Request, parse_read, parse_request
 
 _RATE, _WRITE_RATE = 50.0, 10.0
 """Every write is read again after each disturbance, so fewer are sent."""
 _RATE_MAX, _SECONDS_MAX, _TIMEOUT_MAX, _READ_TIMEOUT_MAX = 500.0, 3600.0, 20.0, 600.0
 
+LoadBody = TypedDict(
+    "LoadBody",
+    {
+        "service": str, "namespace": str, "project": str, "node": str, "port": int, "host": str,
+        "method": str, "path": str, "headers": list[str], "data": str | None, "read": str,
+        "rate": float, "seconds": float, "timeout": float, "read-timeout": float, "aim": list[str],
+    },
+    total=False,
+)  # fmt: skip
+"""The body as a client builds it. `parse_options` takes none of these types on trust."""
 
-@dataclass(frozen=True)
+
+@dataclass(frozen=True, kw_only=True)
 class LoadOptions:
     """What a user has asked for."""
 
@@ -38,7 +49,7 @@ class LoadOptions:
     """The workloads to disturb. Without any, it is the one that gets the requests."""
 
 
-def parse_options(body: JsonDict) -> LoadOptions:
+def parse_options(body: Mapping[str, object]) -> LoadOptions:
     """Validate the options of a run. Raises InvalidParameter."""
     port = body.get("port") or 0
     if type(port) is not int or not 0 <= port <= 65535:
@@ -70,21 +81,21 @@ def parse_options(body: JsonDict) -> LoadOptions:
     )
 
 
-def _text(body: JsonDict, name: str) -> str:
+def _text(body: Mapping[str, object], name: str) -> str:
     value = body.get(name) or ""
     if not isinstance(value, str):
         raise InvalidParameter(f"{name} must be a string")
     return value
 
 
-def _texts(body: JsonDict, name: str) -> list[str]:
+def _texts(body: Mapping[str, object], name: str) -> list[str]:
     values = body.get(name) or []
     if not isinstance(values, list) or not all(isinstance(value, str) for value in values):
         raise InvalidParameter(f"{name} must be a list of strings")
     return values
 
 
-def _number(body: JsonDict, name: str, default: float, maximum: float) -> float:
+def _number(body: Mapping[str, object], name: str, default: float, maximum: float) -> float:
     value = body.get(name, default)
     if isinstance(value, bool) or not isinstance(value, int | float) or not 0 < value <= maximum:
         raise InvalidParameter(f"{name} must be between 0 and {maximum:.0f}")

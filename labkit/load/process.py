@@ -71,8 +71,8 @@ def run_as_child(
         protocol = asyncio.StreamReaderProtocol(stdin)
         await asyncio.get_running_loop().connect_read_pipe(lambda: protocol, sys.stdin)
         options = json.loads(await stdin.readline())
-        if options["namespace"] is not None:
-            setns(options["namespace"], CLONE_NEWNET)
+        if (namespace := options.pop("namespace")) is not None:
+            setns(namespace, CLONE_NEWNET)
         await main(options, stdin)
 
     with contextlib.suppress(KeyboardInterrupt, BrokenPipeError):

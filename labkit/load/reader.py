@@ -285,8 +285,7 @@ def _by_path(writes: Sequence[Write]) -> dict[str, list[Write]]:
     return groups
 
 
-async def _main(options: JsonDict, stdin: asyncio.StreamReader) -> None:
-    fields = options["job"]
+async def _main(fields: JsonDict, stdin: asyncio.StreamReader) -> None:
     fields["target"] = Target(**fields["target"])
     fields["writes"] = [Write(*write) for write in fields["writes"]]
     for name in ("write", "read"):

@@ -7,19 +7,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
-from typing import NamedTuple
 
 from labkit.load.record import LoadRecord
 from labkit.load.request import Request
-
-
-class Untested(NamedTuple):
-    """Why a run has not reached a working page so far."""
-
-    reason: str
-    hint: str
-    may_be_starting: bool
-    """True if a server that is still starting would behave in the same way."""
+from labkit.load.results import Untested
 
 
 def _counted(counts: Mapping[str, int]) -> str:
@@ -36,21 +27,23 @@ def why_untested(
     if statuses:
         reason = f"every response has an error status ({_counted(statuses)})"
         if any(int(status) >= 500 for status in statuses):
-            return Untested(reason, "read the application's log, and check --path", True)
+            hint = "read the application's log, and check --path"
+            return Untested(reason=reason, hint=hint, may_be_starting=True)
         hint = "give --path a page that needs no login, and --host the name that the server expects"
         if request.changes_data:
             hint = "check -X, --path and -d; JSON needs -H 'Content-Type: application/json'"
         if statuses.keys() & {"401", "403"}:
             hint = "send the credentials with -H, or give --path a page that needs no login"
-        return Untested(reason, hint, False)
+        return Untested(reason=reason, hint=hint, may_be_starting=False)
     failures = _counted(Counter(loss.reason for loss in record.losses))
     reason = f"no request has got a complete HTTP response ({failures})"
     stages = {loss.stage for loss in record.losses}
     if record.is_switched_off:
-        return Untested(reason, "scale the workload up", False)
+        return Untested(reason=reason, hint="scale the workload up", may_be_starting=False)
     if stages <= {"not-http", "interrupted"}:
         hint = "choose a web server's port with --port: load speaks only plain HTTP"
-        return Untested(reason, hint, False)
+        return Untested(reason=reason, hint=hint, may_be_starting=False)
+    hint = "check --port, or ask `labkit explain`"
     if "timeout" in stages:
-        return Untested(reason, "check --timeout, and that the port is for plain HTTP", True)
-    return Untested(reason, "check --port, or ask `labkit explain`", True)
+        hint = "check --timeout, and that the port is for plain HTTP"
+    return Untested(reason=reason, hint=hint, may_be_starting=True)

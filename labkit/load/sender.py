@@ -2,7 +2,7 @@
 
 It runs as a separate process (`python -m labkit.load.sender`) so that it does not slow the
 daemon. It prints one JSON line of results per quarter of a second, and exits when its time is up
-or stdin closes. After the options, each line on stdin is "pause", "resume", or a `LateRequests` as
+or stdin closes. After a `SendJob`, each line on stdin is "pause", "resume", or a `LateRequests` as
 a JSON array.
 """
 
@@ -16,7 +16,7 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from labkit.base.types import JsonDict
 from labkit.load.backends import BackendTracker
@@ -38,6 +38,27 @@ _LOCAL_ERRORS = (errno.EMFILE, errno.ENFILE, errno.EADDRNOTAVAIL, errno.ENOBUFS)
 _BODY_MAX, _WRITE_BODY_MAX = 1 << 10, 1 << 20
 
 
+@dataclass(frozen=True, kw_only=True)
+class SendJob:
+    """What to send, how fast, and for how long."""
+
+    target: Target
+    request: Request
+    read_path: str
+    """The path that reads a request's write back, or "" if writes are not recorded."""
+    ids: tuple[str, int]
+    """The prefix of the run's IDs, and this sender's series."""
+    rate: float
+    requested_rate: float
+    tracks_backends: bool
+    seconds: float
+    """The sender times them itself, because its start can take as long."""
+
+    @property
+    def id_prefix(self) -> str:
+        return self.ids[0]
+
+
 class LateRequests(NamedTuple):
     """An order to keep sending requests straight to a replica that has begun to stop.
 
@@ -51,7 +72,7 @@ class LateRequests(NamedTuple):
     until: float
 
 
-@dataclass(slots=True)
+@dataclass
 class Bucket:
     """The results of the requests that started in one interval."""
 
@@ -71,22 +92,26 @@ class Bucket:
     unknown_writes: list[float] = field(default_factory=list)
     is_last_before_pause: bool = False
 
-    def to_json(self) -> dict[str, Any]:
-        """Return the bucket as the JSON object of one output line."""
-        return {
-            "at": round(self.at, 3),
-            "answered": self.answered,
-            "failures": dict(self.failures),
-            "answers": dict(self.answers.most_common(20)),
-            "ms": [round(latency, 1) for latency in self.ms],
-            "losses": self.losses,
-            "backends": self.backends,
-            "stalls": self.stalls,
-            "statuses": dict(self.statuses),
-            "writes": self.writes,
-            "unknown_writes": self.unknown_writes,
-            "is_last_before_pause": self.is_last_before_pause,
-        }
+    def to_line(self) -> str:
+        """Return the bucket as one line of JSON, with rounded times and the commonest answers."""
+        shortened = replace(
+            self,
+            at=round(self.at, 3),
+            answers=Counter(dict(self.answers.most_common(20))),
+            ms=[round(latency, 1) for latency in self.ms],
+        )
+        return json.dumps(vars(shortened), separators=(",", ":"))
+
+    @classmethod
+    def from_line(cls, line: bytes) -> Bucket:
+        """Return the bucket that `to_line` wrote."""
+        fields = json.loads(line)
+        for name in ("failures", "answers", "statuses"):
+            fields[name] = Counter(fields[name])
+        fields["losses"] = [Loss(*loss) for loss in fields["losses"]]
+        fields["stalls"] = [tuple(stall) for stall in fields["stalls"]]
+        fields["writes"] = [Write(*write) for write in fields["writes"]]
+        return cls(**fields)
 
 
 class Requester:
@@ -150,17 +175,11 @@ class Requester:
 class _LoadGenerator:
     """A sender of requests at a steady rate, which drops if the machine cannot keep up."""
 
-    def __init__(
-        self,
-        target: Target,
-        requester: Requester,
-        rate: float,
-        requested_rate: float,
-        tracker: BackendTracker | None,
-    ) -> None:
-        self._target, self._requester, self._tracker = target, requester, tracker
-        self._slowdown = requested_rate / rate
-        self._period_s = 1 / rate
+    def __init__(self, job: SendJob, tracker: BackendTracker | None) -> None:
+        self._target, self._tracker = job.target, tracker
+        self._requester = Requester(job.request, ids(*job.ids), job.read_path)
+        self._slowdown = job.requested_rate / job.rate
+        self._period_s = 1 / job.rate
         self._in_flight: set[asyncio.Task[None]] = set()
         self._buckets: dict[int, tuple[Bucket, list[asyncio.Task[None]]]] = {}
         self.is_paused = self.is_stopped = False
@@ -238,7 +257,7 @@ class _LoadGenerator:
             self._print(bucket)
 
     def _print(self, bucket: Bucket) -> None:
-        print(json.dumps(bucket.to_json(), separators=(",", ":")), flush=True)
+        print(bucket.to_line(), flush=True)
 
 
 async def _read_orders(generator: _LoadGenerator, stdin: asyncio.StreamReader) -> None:
@@ -251,18 +270,17 @@ async def _read_orders(generator: _LoadGenerator, stdin: asyncio.StreamReader) -
     generator.is_stopped = True
 
 
-async def _main(options: JsonDict, stdin: asyncio.StreamReader) -> None:
-    target, tracker = Target(**options["target"]), None
-    if options["tracks_backends"]:
+async def _main(fields: JsonDict, stdin: asyncio.StreamReader) -> None:
+    fields["target"] = Target(**fields["target"])
+    fields["request"] = Request.from_json(fields["request"])
+    job, tracker = SendJob(**fields), None
+    if job.tracks_backends:
         with contextlib.suppress(OSError):  # causes are then judged by timing
-            tracker = BackendTracker(target.host, target.port)
+            tracker = BackendTracker(job.target.host, job.target.port)
             asyncio.get_running_loop().add_reader(tracker.socket, tracker.read_events)
-    request = Request.from_json(options["request"])
-    requester = Requester(request, ids(*options["ids"]), options["read_path"])
-    rates = options["rate"], options["requested_rate"]
-    generator = _LoadGenerator(target, requester, *rates, tracker)
+    generator = _LoadGenerator(job, tracker)
     orders = asyncio.create_task(_read_orders(generator, stdin))
-    await generator.run(options["seconds"])
+    await generator.run(job.seconds)
     orders.cancel()
 
 

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple, Protocol
+from collections.abc import Collection, Mapping, Sequence
+from typing import NamedTuple, Protocol
 
 from labkit.load.exchange import Target
 from labkit.load.record import Orchestrator, Replica
@@ -49,13 +49,26 @@ class LoadSubject(Protocol):
         """Return each workload's state. Raises LabkitError if the orchestrator does not respond."""
 
 
+class LabNodes(Protocol):
+    """The true state of the lab's nodes, which the orchestrator may not know yet."""
+
+    def origins(self) -> dict[str, int]:
+        """Return the network namespace of each running node that can send the requests."""
+
+    def down(self) -> Collection[str]:
+        """Return the names of the nodes that do not run."""
+
+    def throttled_periods(self, replica: Replica) -> int:
+        """Return how often a replica's container has used up its CPU limit, or 0 if unknown."""
+
+
 class Versions:
     """Short names for versions: the image, plus a number if only other settings changed."""
 
     def __init__(self) -> None:
         self._names: dict[str, str] = {}
 
-    def name(self, image: str, spec: Any) -> str:
+    def name(self, image: str, spec: object) -> str:
         key = spec if isinstance(spec, str) else json.dumps(spec, sort_keys=True)
         if key not in self._names:
             image = image.partition("@")[0].removeprefix("docker.io/library/")

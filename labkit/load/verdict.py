@@ -11,18 +11,24 @@ inconclusive  the only avoidable losses were timeouts on an overloaded machine, 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass, field
 
-from labkit.base.types import JsonDict
 from labkit.load.causes import Kind
 from labkit.load.record import LoadRecord, overlaps
+from labkit.load.results import (
+    DisturbanceResult,
+    DisturbanceVerdict,
+    ReadBackResult,
+    RunVerdict,
+    WriteCounts,
+)
 from labkit.load.wording import explain_losses
 
 _BLIND_S = 1.0
 """If labkit sends nothing for this long, it can miss every loss of a replica's start or stop."""
 
 
-@dataclass(slots=True)
+@dataclass(frozen=True, kw_only=True)
 class LoadDisturbance:
     """One deliberate change to the workload, such as a crash or a rollout."""
 
@@ -37,9 +43,23 @@ class LoadDisturbance:
     problem: str = ""
     """Why the workload has not recovered, if it has not."""
     workload: str = ""
+    answered: int = 0
 
 
-def judge(record: LoadRecord, disturbance: LoadDisturbance) -> JsonDict:
+@dataclass
+class ClientActions:
+    """What the client has done to the application during a run."""
+
+    acted_at: float = 0.0
+    """When it last changed anything."""
+    planned: list[str] = field(default_factory=list)
+    """The names of the disturbances that each aim is to get."""
+    disturbance: LoadDisturbance | None = None
+    """The one that has begun and not ended."""
+    results: list[DisturbanceResult] = field(default_factory=list)
+
+
+def judge(record: LoadRecord, disturbance: LoadDisturbance) -> DisturbanceResult:
     """Return a disturbance with its losses, their causes and its verdict."""
     start, end = disturbance.started_at, disturbance.ended_at
     # A request that was already in flight belongs to the disturbance that broke it.
@@ -47,6 +67,7 @@ def judge(record: LoadRecord, disturbance: LoadDisturbance) -> JsonDict:
     causes = explain_losses(record, losses, [disturbance.victim])
     avoidable = {cause["cause"] for cause in causes if not cause["unavoidable"]}
     problem = disturbance.problem
+    verdict: DisturbanceVerdict
     if disturbance.skipped:
         verdict = "skipped"
     elif avoidable == {Kind.MACHINE}:
@@ -59,17 +80,24 @@ def judge(record: LoadRecord, disturbance: LoadDisturbance) -> JsonDict:
     else:
         verdict = "recovered" if losses else "survived"
     last_loss_at = max((loss.sent_at for loss in losses), default=start)
-    return {
-        **asdict(disturbance),
-        "verdict": verdict,
-        "problem": problem,
-        "failed": len(losses),
-        "recovery_s": None if disturbance.problem else round(max(last_loss_at - start, 0), 1),
-        "causes": causes,
-    }
+    return DisturbanceResult(
+        name=disturbance.name,
+        action=disturbance.action,
+        started_at=start,
+        ended_at=end,
+        victim=disturbance.victim,
+        skipped=disturbance.skipped,
+        problem=problem,
+        workload=disturbance.workload,
+        verdict=verdict,
+        failed=len(losses),
+        recovery_s=None if disturbance.problem else round(max(last_loss_at - start, 0), 1),
+        causes=causes,
+        answered=disturbance.answered,
+    )
 
 
-def with_writes(result: JsonDict, writes: JsonDict) -> JsonDict:
+def with_writes(result: DisturbanceResult, writes: ReadBackResult) -> DisturbanceResult:
     """Return a disturbance's result with that of the read-back which followed it."""
     verdict = result["verdict"]
     if verdict != "failed" and writes["verdict"] != "passed":
@@ -91,10 +119,14 @@ def _has_missed_a_change(record: LoadRecord, disturbance: LoadDisturbance) -> bo
     return False
 
 
-def overall_verdict(results: Sequence[JsonDict], planned: int) -> str:
-    """Return "passed", "failed" or "inconclusive" for the disturbances of one run."""
+def overall_verdict(
+    results: Sequence[DisturbanceResult], planned: int, writes: WriteCounts | None = None
+) -> RunVerdict:
+    """Return the verdict on the disturbances of one run, and on all its writes."""
     verdicts = {result["verdict"] for result in results} - {"skipped"}
     if "failed" in verdicts:
         return "failed"
+    if writes and writes["verdict"] != "passed":
+        return writes["verdict"]
     is_complete = len(results) == planned and verdicts and "inconclusive" not in verdicts
     return "passed" if is_complete else "inconclusive"

@@ -6,9 +6,9 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
-from labkit.base.types import JsonDict
 from labkit.load.causes import Cause, Kind, attribute
 from labkit.load.record import LoadRecord, Loss
+from labkit.load.results import RequestLoss
 
 _SPAN_GAP_S = 1.5
 UNAVOIDABLE = (Kind.CRASH, Kind.NODE, Kind.STORE_DOWN, Kind.RESTART)
@@ -172,7 +172,7 @@ _UNREADY_WITH_DEPENDENCY = Wording(
 
 def explain_losses(
     record: LoadRecord, losses: Sequence[Loss], victims: Collection[str] = ()
-) -> list[JsonDict]:
+) -> list[RequestLoss]:
     """Return the `causes` of a result: one entry for each, with the most losses first."""
     groups: dict[tuple[Kind, str], list[tuple[Loss, Cause]]] = {}
     for loss, cause in zip(losses, attribute(record, losses, victims), strict=True):
@@ -181,7 +181,7 @@ def explain_losses(
     return sorted(entries, key=lambda entry: -entry["failed"])
 
 
-def _entry(record: LoadRecord, kind: Kind, group: Sequence[tuple[Loss, Cause]]) -> JsonDict:
+def _entry(record: LoadRecord, kind: Kind, group: Sequence[tuple[Loss, Cause]]) -> RequestLoss:
     wording, noun = WORDINGS[kind], record.noun
     names = sorted({cause.replica for _, cause in group} - {""})
     who = f"{noun} {names[0]}" if len(names) == 1 else f"{len(names)} {noun}s"
@@ -190,18 +190,18 @@ def _entry(record: LoadRecord, kind: Kind, group: Sequence[tuple[Loss, Cause]]) 
     if kind is Kind.UNREADY and dependency:
         wording = _UNREADY_WITH_DEPENDENCY
     sentence = wording.sentence.format(who=who, noun=noun, detail=detail, dependency=dependency)
-    return {
-        "cause": kind.value,
-        "label": wording.label,
-        "failed": len(group),
-        "late": sum(bool(loss.late_for) for loss, _ in group),
-        "sentence": sentence[0].upper() + sentence[1:],
-        "remedy": wording.remedy_for(record),
-        "unavoidable": kind in UNAVOIDABLE,
-        "replicas": names,
-        "dependency": dependency,
-        "spans": spans_of(loss.sent_at for loss, _ in group),
-    }
+    return RequestLoss(
+        cause=kind.value,
+        label=wording.label,
+        failed=len(group),
+        late=sum(bool(loss.late_for) for loss, _ in group),
+        sentence=sentence[0].upper() + sentence[1:],
+        remedy=wording.remedy_for(record),
+        unavoidable=kind in UNAVOIDABLE,
+        replicas=names,
+        dependency=dependency,
+        spans=spans_of(loss.sent_at for loss, _ in group),
+    )
 
 
 def spans_of(times: Iterable[float]) -> list[list[float]]:

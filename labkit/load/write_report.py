@@ -5,9 +5,16 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
-from labkit.base.types import JsonDict
 from labkit.load.record import LoadRecord
 from labkit.load.request import ID
+from labkit.load.results import (
+    ReadBackPeriod,
+    ReadBackResult,
+    RunVerdict,
+    WriteCounts,
+    WriteLoss,
+    WriteTotals,
+)
 from labkit.load.wording import Wording, spans_of
 from labkit.load.write_causes import WriteCause, WriteKind, attribute_writes
 from labkit.load.writes import Outcome, ReadBack, State, WriteRecord, outcomes
@@ -71,7 +78,7 @@ class WriteReport:
         self._counts = Counter(outcome.state for outcome in self._outcomes)
         self.lost = [item.write.id for item in self._outcomes if item.state is State.LOST]
         self._causes = _entries(record, self._outcomes, causes)
-        self.by_disturbance: dict[int, JsonDict] = {}
+        self.by_disturbance: dict[int, ReadBackResult] = {}
         """The `writes` of each disturbance that a read-back has followed, by its index."""
         for read_back in self._read_backs:
             if read_back.disturbance is not None:
@@ -79,7 +86,7 @@ class WriteReport:
 
     def _of(
         self, read_back: ReadBack, record: LoadRecord, causes: Mapping[str, WriteCause]
-    ) -> JsonDict:
+    ) -> ReadBackResult:
         own = [outcome for outcome in self._outcomes if outcome.read_back is read_back]
         counts = Counter(outcome.state for outcome in own)
         counts[State.UNREAD] = sum(
@@ -87,30 +94,32 @@ class WriteReport:
             for outcome in self._outcomes
             if outcome.state is State.UNREAD
         )
-        return {
-            "checked": read_back.checked,
+        return ReadBackResult(
+            checked=read_back.checked,
             **_judged(counts),
-            "problem": read_back.problem if counts[State.UNREAD] else "",
-            "causes": _entries(record, own, causes),
-        }
+            problem=read_back.problem if counts[State.UNREAD] else "",
+            causes=_entries(record, own, causes),
+        )
 
-    def totals(self, writes: WriteRecord) -> JsonDict:
+    def totals(self, writes: WriteRecord) -> WriteTotals:
         """Return the whole run's `writes`. Those since the latest read-back count as unread."""
         counts = self._counts.copy()
         counts[State.UNREAD] += len(writes.acknowledged) - len(self._outcomes)
         problems = [read_back.problem for read_back in self._read_backs[-1:]]
-        return {
-            "acknowledged": len(writes.acknowledged),
-            "present": counts[State.PRESENT],
+        return WriteTotals(
+            acknowledged=len(writes.acknowledged),
+            present=counts[State.PRESENT],
             **_judged(counts),
-            "unknown": len(writes.unknown),
-            "problem": "".join(problems),
-            "causes": self._causes,
-            "read_backs": [
-                {"started_at": item.started_at, "ended_at": item.ended_at, "checked": item.checked}
+            unknown=len(writes.unknown),
+            problem="".join(problems),
+            causes=self._causes,
+            read_backs=[
+                ReadBackPeriod(
+                    started_at=item.started_at, ended_at=item.ended_at, checked=item.checked
+                )
                 for item in self._read_backs
             ],
-        }
+        )
 
     def times(self, writes: WriteRecord) -> dict[str, list[float]]:
         """Return when the writes of each state were sent."""
@@ -121,19 +130,19 @@ class WriteReport:
         return {**times, "unknown": writes.unknown}
 
 
-def _judged(counts: Counter[State]) -> JsonDict:
-    verdict = "inconclusive" if counts[State.UNREAD] else "passed"
-    return {
-        "lost": counts[State.LOST],
-        "inconsistent": counts[State.INCONSISTENT],
-        "unread": counts[State.UNREAD],
-        "verdict": "failed" if counts[State.LOST] or counts[State.INCONSISTENT] else verdict,
-    }
+def _judged(counts: Counter[State]) -> WriteCounts:
+    verdict: RunVerdict = "inconclusive" if counts[State.UNREAD] else "passed"
+    return WriteCounts(
+        lost=counts[State.LOST],
+        inconsistent=counts[State.INCONSISTENT],
+        unread=counts[State.UNREAD],
+        verdict="failed" if counts[State.LOST] or counts[State.INCONSISTENT] else verdict,
+    )
 
 
 def _entries(
     record: LoadRecord, selected: Sequence[Outcome], causes: Mapping[str, WriteCause]
-) -> list[JsonDict]:
+) -> list[WriteLoss]:
     groups: dict[tuple[WriteCause, State], list[Outcome]] = {}
     for outcome in selected:
         if cause := causes.get(outcome.write.id):
@@ -143,7 +152,7 @@ def _entries(
 
 def _entry(
     record: LoadRecord, cause: WriteCause, state: State, group: Sequence[Outcome]
-) -> JsonDict:
+) -> WriteLoss:
     wording, ending = WORDINGS[cause.kind], cause.ending
     sentence = wording.sentence.format(
         workload=cause.workload,
@@ -153,17 +162,17 @@ def _entry(
         noun=record.noun,
     )
     first = group[0].write
-    return {
-        "cause": cause.kind.value,
-        "label": wording.label,
-        "state": state.value,
-        "count": len(group),
-        "workload": cause.workload,
-        "event": ending.event if ending else "",
-        "event_at": ending.at if ending else None,
-        "sentence": sentence,
-        "remedy": wording.remedy_for(record),
-        "spans": spans_of(outcome.write.sent_at for outcome in group),
-        "ids": [outcome.write.id for outcome in group],
-        "example": first.read_path.replace(ID, first.id),
-    }
+    return WriteLoss(
+        cause=cause.kind.value,
+        label=wording.label,
+        state=state.value,
+        count=len(group),
+        workload=cause.workload,
+        event=ending.event if ending else "",
+        event_at=ending.at if ending else None,
+        sentence=sentence,
+        remedy=wording.remedy_for(record),
+        spans=spans_of(outcome.write.sent_at for outcome in group),
+        ids=[outcome.write.id for outcome in group],
+        example=first.read_path.replace(ID, first.id),
+    )

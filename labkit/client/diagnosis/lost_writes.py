@@ -2,17 +2,25 @@
 
 from __future__ import annotations
 
-from labkit.base.types import Json
+from typing import Final
+
+from labkit.load.results import ExplainedCause, LoadSummary, WriteCounts, WriteLoss, WriteTotals
 
 
-def totals_of(writes: Json) -> str:
+def missing_counts(writes: WriteCounts) -> list[str]:
+    """Return a text such as "3 lost" for each state of writes that were not found."""
+    states: Final = ("lost", "inconsistent", "unread")
+    return [f"{writes[state]} {state}" for state in states if writes[state]]
+
+
+def totals_of(writes: WriteTotals) -> str:
     """Return what became of all the writes."""
     acknowledged, unread = writes["acknowledged"], writes["unread"]
     if writes["present"] == acknowledged:
         text = f"All {acknowledged} acknowledged writes were read back."
     else:
-        states = ("present", "lost", "inconsistent", "unread")
-        counts = ", ".join(f"{writes[state]} {state}" for state in states if writes[state])
+        present = [f"{writes['present']} present"] if writes["present"] else []
+        counts = ", ".join(present + missing_counts(writes))
         text = f"Of {acknowledged} acknowledged writes: {counts}."
     if unread:
         text += f" Unread is not lost: {writes['problem'] or 'no read-back has covered them'}."
@@ -23,12 +31,12 @@ def totals_of(writes: Json) -> str:
     return text
 
 
-def count_of(cause: Json) -> str:
+def count_of(cause: WriteLoss) -> str:
     """Return such a text as "12 writes lost"."""
     return f"{cause['count']} write{'s' * (cause['count'] != 1)} {cause['state']}"
 
 
-def times_of(cause: Json, load: Json) -> str:
+def times_of(cause: WriteLoss, load: LoadSummary) -> str:
     """Return when the writes of a cause were sent, and what happened then."""
     began = load["started_at"]
     first, last = cause["spans"][0][0] - began, cause["spans"][-1][1] - began
@@ -37,11 +45,11 @@ def times_of(cause: Json, load: Json) -> str:
     return f"Written {period}.{event}"
 
 
-def heading_of(cause: Json, load: Json) -> str:
+def heading_of(cause: WriteLoss, load: LoadSummary) -> str:
     """Return how many writes a cause has cost, and when."""
     return f"{count_of(cause)} ({cause['label']}). {times_of(cause, load)}"
 
 
-def explanation_of(cause: Json) -> str:
+def explanation_of(cause: ExplainedCause) -> str:
     """Return the sentence and the remedy of a cause of lost writes or requests."""
     return f"{cause['sentence']} {cause['remedy']}".strip()

@@ -13,6 +13,7 @@ import contextlib
 import re
 import time
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -23,14 +24,15 @@ from labkit.commands.grammar.tree import Command
 from labkit.commands.lab.curl_flags import request_fields
 from labkit.commands.load_report import show_causes, show_result
 from labkit.load.application import FILE, described_directory, read_application
+from labkit.load.options import LoadBody
 from labkit.load.request import Request
 
 if TYPE_CHECKING:
-    from labkit.base.types import JsonDict
     from labkit.client import LabClient
     from labkit.client.targets.running_load import RunningLoad
     from labkit.commands.grammar.flags import Flags
     from labkit.commands.surface import Surface
+    from labkit.load.results import LoadSummary, LoadTimeline
 
 
 _POLL_S = 0.25
@@ -79,27 +81,71 @@ there were others, and 2 if the run was inconclusive.
 )
 
 
+@dataclass(frozen=True, kw_only=True)
+class _Test:
+    """What a command line asks for. It has a `command`, or `disturbances`, or neither."""
+
+    body: LoadBody
+    command: list[str]
+    disturbances: list[str]
+    as_json: bool
+
+    @property
+    def reads_back(self) -> bool:
+        return "read" in self.body
+
+
 def run(
     words: Sequence[str],
     lab: LabClient,
     surface: Surface,
     *,
     prog: str = "labkit",
-    show_picture: Callable[[JsonDict], None] | None = None,
+    show_picture: Callable[[LoadTimeline], None] | None = None,
 ) -> int:
     """Run one command line. Raises LabkitError with a hint for what cannot be done.
 
     `show_picture` draws the timeline of a run that has read its writes back.
     """
-    from labkit.client.targets.disturbances.run import disturb, parse_disturbances
-    from labkit.client.targets.running_load import RunningLoad, subject_name
+    from labkit.client.targets.running_load import RunningLoad
     from labkit.client.targets.views import load_source
 
-    words = list(words)
+    test = _parse(list(words), surface, prog)
+    if test is None:
+        return 0
+    lab, _, note = load_source(test.body["service"], lambda: lab, is_sending=True)
+    load: LoadSummary = lab.json("POST", "/v1/loads", test.body)
+    running = RunningLoad(lab, load["id"], lambda line: surface.err(f"{for_terminal(line)}\n"))
+    try:
+        _announce(load, note, test, running)
+        code = _conduct(test, running, surface)
+    finally:
+        load = lab.json("POST", f"{running.path}/stop")
+        if load.get("disturbances") == []:  # it has lost requests without being disturbed
+            show_causes(load, surface)
+    if surface.keep:  # plot() needs the buckets
+        load = running.summary()
+    show_result(load, surface, as_json=test.as_json)
+    if show_picture and test.reads_back and not (surface.keep or test.as_json):
+        show_picture(running.summary())
+    elif surface.interactive and not surface.keep:
+        surface.hint(f"to see the results over time: `{prog} view rollout`")
+    if test.disturbances:
+        return _EXIT_CODES[load["verdict"]]
+    if test.reads_back and code == 0:
+        return _EXIT_CODES[load["writes"]["verdict"]]
+    return code
+
+
+def _parse(words: list[str], surface: Surface, prog: str) -> _Test | None:
+    """Return None if the line has only asked for help. Raises LabkitError."""
+    from labkit.client.targets.disturbances.run import parse_disturbances
+    from labkit.client.targets.running_load import subject_name
+
     separator = words.index("--") if "--" in words else len(words)
     line = parse_command_line(f"{prog} load", TABLE, words[:separator], surface)
     if line is None:
-        return 0
+        return None
     flags, operands = line
     command = words[separator + 1 :]
     operand, described = _described(flags, "/".join(operands), surface)
@@ -113,53 +159,48 @@ def run(
             hint="leave out --seconds and -- COMMAND",
         )
     body = _body(flags, surface, described)
+    body["service"] = service
     if (command or disturbances) and not flags.given("seconds"):
         body["seconds"] = _SECONDS_OF_A_COMMAND
-    lab, _, note = load_source(service, lambda: lab, is_sending=True)
-    load = lab.json("POST", "/v1/loads", {**body, "service": service})
+    return _Test(body=body, command=command, disturbances=disturbances, as_json=flags["json"])
+
+
+def _announce(load: LoadSummary, note: str, test: _Test, running: RunningLoad) -> None:
+    """Say what the user may not expect of a run that has just started."""
     if note:
-        surface.err(for_terminal(f"{note.removesuffix('.')}: requests go to {load['url']}\n"))
+        running.report(f"{note.removesuffix('.')}: requests go to {load['url']}")
     if load.get("actual_rate", load["rate"]) < load["rate"]:
-        surface.err(
+        running.report(
             f"Sending {load['actual_rate']:g} requests per second instead of {load['rate']:g}: "
-            "the lab runs in User-Mode Linux, which is slow. A short load therefore lasts longer.\n"
+            "the lab runs in User-Mode Linux, which is slow. A short load therefore lasts longer."
         )
-    running = RunningLoad(lab, load["id"], lambda line: surface.err(f"{for_terminal(line)}\n"))
-    code, reads_back = 0, "read" in body
-    try:
-        if reads_back or Request(load["method"]).changes_data:
-            running.report(
-                f"This writes data to {load['service']}, which stays there: "
-                f"{load['method']} {load['path']}, {load['actual_rate']:g} times per second."
-            )
-        if disturbances:
-            disturb(running, disturbances, service, body["namespace"])
-        else:
-            if reads_back:
-                _prove_read(running)
-            if command:
-                code = _run_command(command, running, surface, is_quiet=flags["json"])
-            while not command and running.progress()["running"]:
-                time.sleep(_POLL_S)
-            if command and reads_back:
-                running.read_back()
-    finally:
-        load = lab.json("POST", f"{running.path}/stop")
-        if load.get("disturbances") == []:  # it has lost requests without being disturbed
-            show_causes(load, surface)
-    if surface.keep:  # plot() needs the buckets
-        load = running.summary()
-    show_result(load, surface, as_json=flags["json"])
-    if show_picture and reads_back and not (surface.keep or flags["json"]):
-        show_picture(running.summary())
-    elif surface.interactive and not surface.keep:
-        surface.hint(f"to see the results over time: `{prog} view rollout`")
-    if disturbances:
-        return _EXIT_CODES[load["verdict"]]
-    return code or (_EXIT_CODES[load["writes"]["verdict"]] if reads_back else 0)
+    if test.reads_back or Request(load["method"]).changes_data:
+        running.report(
+            f"This writes data to {load['service']}, which stays there: "
+            f"{load['method']} {load['path']}, {load['actual_rate']:g} times per second."
+        )
 
 
-def _described(flags: Flags, operand: str, surface: Surface) -> tuple[str, JsonDict]:
+def _conduct(test: _Test, running: RunningLoad, surface: Surface) -> int:
+    """Do what is to happen under load. Return the exit status of the user's command, or 0."""
+    from labkit.client.targets.disturbances.run import disturb
+
+    if test.disturbances:
+        disturb(running, test.disturbances, test.body["service"], test.body["namespace"])
+        return 0
+    if test.reads_back:
+        _prove_read(running)
+    if not test.command:
+        while running.progress()["running"]:
+            time.sleep(_POLL_S)
+        return 0
+    code = _run_command(test.command, running, surface, is_quiet=test.as_json)
+    if test.reads_back:
+        running.read_back()
+    return code
+
+
+def _described(flags: Flags, operand: str, surface: Surface) -> tuple[str, LoadBody]:
     """Return the service, and the options that the surrounding project's description adds."""
     has_request = any(map(flags.given, ("path", "request", "data", "header", "read")))
     directory = None if operand and has_request else described_directory(Path.cwd())
@@ -172,13 +213,13 @@ def _described(flags: Flags, operand: str, surface: Surface) -> tuple[str, JsonD
         return operand, {}
     if not has_request:
         surface.err(f"Using the requests of {for_terminal(str(directory / FILE))}\n")
-    options = {} if has_request else application.load_options()
+    options = LoadBody() if has_request else application.load_options()
     if application.namespace and not flags.given("namespace"):
         options["namespace"] = application.namespace
     return operand or application.entry, options
 
 
-def _body(flags: Flags, surface: Surface, described: JsonDict) -> JsonDict:
+def _body(flags: Flags, surface: Surface, described: LoadBody) -> LoadBody:
     """Return the options for POST /v1/loads. Raises LabkitError."""
     from labkit.client.targets.selection import current_namespace, selected_engine
 
@@ -187,9 +228,12 @@ def _body(flags: Flags, surface: Surface, described: JsonDict) -> JsonDict:
             raise InvalidParameter(
                 f"--{name} has no effect without --{needed}", hint=f"add --{needed}"
             )
-    body = {name: flags[name] for name in ("seconds", "timeout", "port", "path", "namespace")}
-    optional = ("rate", "host", "read", "read-timeout", "aim")
-    body |= {name: flags[name] for name in optional if flags.given(name)}
+    body = LoadBody()
+    for always in ("seconds", "timeout", "port", "path", "namespace"):
+        body[always] = flags[always]
+    for optional in ("rate", "host", "read", "read-timeout", "aim"):
+        if flags.given(optional):
+            body[optional] = flags[optional]
     body |= request_fields(flags, surface)
     if body["namespace"]:
         body["project"] = body["namespace"]

@@ -24,8 +24,9 @@ from labkit.load.kube_subject import KubeSubject
 from labkit.load.names import parse_name
 from labkit.load.options import LoadOptions
 from labkit.load.record import Replica
-from labkit.load.run import LOADS_MAX, LabNodes, Load, start_load
-from labkit.load.subject import LoadSubject
+from labkit.load.results import LoadSummary, LoadTimeline
+from labkit.load.run import LOADS_MAX, Load, start_load
+from labkit.load.subject import LabNodes, LoadSubject
 from labkit.load.swarm_subject import ServiceSubject
 
 if TYPE_CHECKING:
@@ -54,18 +55,18 @@ class Clusters(Protocol):
 class StoredLoad:
     """The results of a load run from before the lab last stopped."""
 
-    def __init__(self, record: JsonDict) -> None:
-        self._summary, self._timeline = dict(record["summary"]), dict(record["timeline"])
+    def __init__(self, summary: LoadSummary, timeline: LoadTimeline) -> None:
+        self._summary, self._timeline = summary, timeline
         self.id, self.ended_at = str(self._summary["id"]), float(self._summary["ended_at"])
 
     async def stop(self) -> None:
         """Do nothing: the run has ended."""
 
-    def summary(self) -> JsonDict:
+    def summary(self) -> LoadSummary:
         """Return the totals and latency percentiles."""
         return self._summary
 
-    def timeline(self) -> JsonDict:
+    def timeline(self) -> LoadTimeline:
         """Return the summary with the timeline."""
         return self._timeline
 
@@ -82,7 +83,8 @@ class Loads:
         self._loads: dict[str, Load | StoredLoad] = {}
         if file:
             with suppress(OSError, ValueError, KeyError, TypeError):  # they can be run again
-                stored = map(StoredLoad, json.loads(file.read_bytes()))
+                records = json.loads(file.read_bytes())
+                stored = [StoredLoad(record["summary"], record["timeline"]) for record in records]
                 self._loads = {load.id: load for load in stored}
 
     def every(self) -> list[Load | StoredLoad]:

@@ -104,8 +104,8 @@ def test_a_run_without_any_success_has_tested_nothing(answers, reason, may_be_st
     buckets = [served(answer) for answer in answers]
     record = LoadRecord(losses=[loss for bucket in buckets for loss in bucket.losses])
     untested = why_untested(sum((bucket.statuses for bucket in buckets), Counter()), record, PAGE)
-    assert (untested and untested.may_be_starting) == may_be_starting
-    assert reason is None or reason in untested.reason
+    assert (untested and untested["may_be_starting"]) == may_be_starting
+    assert reason is None or reason in untested["reason"]
 
 
 def test_server_errors_and_malformed_responses_count_as_failures() -> None:

@@ -1,5 +1,7 @@
 """The verdict on a disturbance, as docs/fault-injection.md defines it, and when all has settled."""
 
+from dataclasses import replace
+
 import pytest
 
 from labkit.load.record import Replica
@@ -18,12 +20,14 @@ from tests.unit.load.records import (
     timed_out,
 )
 
+CRASH = LoadDisturbance(name="crash", action="", started_at=9, ended_at=20, victim="a")
+
 
 def judge_crash(losses=(), stalls=(), **fields):
     """Judge a disturbance from second 9 to second 20, in which replica A crashes at 10."""
     record = record_of({1: [A, B], 10: [CRASHED, B]})
     record.losses, record.stalls = list(losses), list(stalls)
-    return judge(record, LoadDisturbance("crash", "", 9, 20, "a", **fields))
+    return judge(record, replace(CRASH, **fields))
 
 
 @pytest.mark.parametrize(
@@ -93,7 +97,7 @@ def test_no_loss_proves_nothing_if_the_machine_stalled_at_a_change(stall, verdic
         {1: [A, B], 10: [CRASHED, B], 15: [CRASHED, restarted], 17: [CRASHED, restarted, starting]}
     )
     record.stalls = [stall]
-    result = judge(record, LoadDisturbance("crash", "", 9, 20, "a"))
+    result = judge(record, CRASH)
     assert result["verdict"] == verdict
     assert bool(result["problem"]) == (verdict == "inconclusive")
 
