@@ -42,11 +42,18 @@ def result(student, score, rng):
 
 
 def write_class(out, count):
-    rng, facts = random.Random(count), [Checks("07-volumes", "Volumes", "now")]
+    rng, facts = (
+        random.Random(count),
+        [Checks(exercise="07-volumes", title="Volumes", conditions="now")],
+    )
     for number in range(count):
         last = result(f"student-{number}", rng.randrange(9), rng)
         before = replace(last, score=last.score + (number % 3 == 0))
-        facts += [Upload(last.student, "w"), Replay("w", before), Replay("w", last, "corrected")]
+        facts += [
+            Upload(student=last.student, work="w"),
+            Replay(work="w", result=before),
+            Replay(work="w", result=last, cause="corrected"),
+        ]
     GradeDirectory(out).add(*facts)
 
 

@@ -18,7 +18,9 @@ def deadline_at(due: str, timezone: str, *, is_from_course: bool) -> Deadline:
     """Return the deadline at an ISO time in a course's zone. "" is this machine's."""
     moment = datetime.fromisoformat(due)
     moment = moment.replace(tzinfo=ZoneInfo(timezone)) if timezone else moment.astimezone()
-    return Deadline(due, f"{moment:%z}", timezone, is_from_course)
+    return Deadline(
+        due=due, utc_offset=f"{moment:%z}", timezone=timezone, is_from_course=is_from_course
+    )
 
 
 def find_deadline(

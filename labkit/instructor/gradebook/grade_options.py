@@ -9,7 +9,7 @@ from datetime import datetime
 from pathlib import Path
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Options:
     """The parsed options of `labkit grade`."""
 

@@ -94,13 +94,15 @@ class GradingRun:
     def _checks(self) -> Checks:
         grader, exercise = self._grader, self._grader.exercise
         return Checks(
-            exercise.name,
-            f"Sample class: {exercise.title}" if self._options.is_sample else exercise.title,
-            grader.conditions,
-            {name: edition.digest.hex() for name, edition in exercise.earlier_editions.items()},
-            grader.written_solutions(),
-            grader.given_code(),
-            grader.solution_code(),
+            exercise=exercise.name,
+            title=f"Sample class: {exercise.title}" if self._options.is_sample else exercise.title,
+            conditions=grader.conditions,
+            editions={
+                name: edition.digest.hex() for name, edition in exercise.earlier_editions.items()
+            },
+            solutions=grader.written_solutions(),
+            given_code=grader.given_code(),
+            solution_code=grader.solution_code(),
         )
 
     def _is_finished(self, job: Job, given: Collection[str]) -> bool:
@@ -171,7 +173,9 @@ class GradingRun:
         result = replace(result, student=submission.student, fingerprint=fingerprint)
         result = with_details(self._grader, result, submission)
         earlier = self._directory.record.replays(submission.student, job.work)
-        self._directory.add(Replay(job.work, result, cause_of(result, earlier), notebook))
+        self._directory.add(
+            Replay(work=job.work, result=result, cause=cause_of(result, earlier), notebook=notebook)
+        )
         self._done += 1
 
     def _show_progress(self, total: int, seconds_left: float) -> None:

@@ -10,7 +10,7 @@ from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.discovery import Download
 from labkit.instructor.gradebook.lms.roster import Roster
 from labkit.instructor.gradebook.marks.marking import ClassState
-from labkit.instructor.gradebook.marks.seats import Claim, assign
+from labkit.instructor.gradebook.marks.students import Uploader, assign
 from labkit.instructor.gradebook.record.contents import Contents, work_digest
 from labkit.instructor.gradebook.record.facts import ClassList, Fact, Status, UngradedFile, Upload
 from labkit.instructor.gradebook.record.record import Record
@@ -90,13 +90,13 @@ def _upload(
     if submission.notebook is not None and submission.is_blank(exercise):
         problem = "no code was written"
     return Upload(
-        submission.student,
-        work,
-        submission.origin,
-        submission.modified,
-        submission.attempt,
-        problem,
-        submission.is_missing,
+        student=submission.student,
+        work=work,
+        origin=submission.origin,
+        modified=submission.modified,
+        attempt=submission.attempt,
+        problem=problem,
+        is_missing=submission.is_missing,
         content=contents.put_submission(submission),
         progress=contents.put(submission.progress) if submission.progress else "",
     )
@@ -106,12 +106,18 @@ def worksheet_facts(sheet: Roster, uploads: Mapping[str, Upload], record: Record
     """Return the statuses in Moodle's worksheet that are news. It came with these `uploads`."""
     if sheet.platform != "moodle":
         return []
-    claims = [Claim(student, u.origin, not u.is_missing) for student, u in uploads.items()]
-    owners, news = assign(claims, sheet)[0], []
+    uploaders = [Uploader(student, u.origin, not u.is_missing) for student, u in uploads.items()]
+    owners, news = assign(uploaders, sheet)[0], []
     for person in sheet.people:
         work = uploads[owners[person.label]].work if person.label in owners else ""
         origin = person.origin
-        status = Status(person.label, origin.late, origin.is_draft, person.time, work)
+        status = Status(
+            student=person.label,
+            late=origin.late,
+            is_draft=origin.is_draft,
+            time=person.time,
+            work=work,
+        )
         known = [fact for fact in record.about(person.label) if isinstance(fact, Status)]
         if known[-1:] != [status]:
             news.append(status)

@@ -37,7 +37,7 @@ class LateRule:
         return min(percent / 100 * base, score)
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Terms:
     """What a policy says for one student."""
 
@@ -47,7 +47,7 @@ class Terms:
     bonus: float
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Policy:
     """A policy. Its tables give days or points by any name of a student or group."""
 
@@ -63,7 +63,9 @@ class Policy:
             return next((table[name] for name in names if name in table), None)
 
         extension, bonus = lookup(self.extensions) or 0, lookup(self.bonus) or 0
-        return Terms(self.late, extension, lookup(self.days_late), bonus)
+        return Terms(
+            late=self.late, extension=extension, days_late=lookup(self.days_late), bonus=bonus
+        )
 
     def require_students(self, owners: Mapping[str, Collection[str]], name: str) -> None:
         """Raise InvalidParameter for a name that has no `owners`, or several."""
@@ -103,7 +105,7 @@ def parse_policy(data: bytes, name: str) -> Policy:
                 )
     late = document.pop("late", None)
     _require_known(late or {}, [setting.name for setting in fields(LateRule)], name)
-    return Policy(None if late is None else LateRule(**late), **document)
+    return Policy(late=None if late is None else LateRule(**late), **document)
 
 
 def _require_known(table: Mapping[str, Any], known: Sequence[str], name: str) -> None:

@@ -17,7 +17,7 @@ from labkit.instructor.gradebook.tables import Gradebook
 from labkit.instructor.gradebook.term import GradedExercise
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Publication:
     """The grades, and the files that show them. `edited` has those that were left as they are."""
 
@@ -71,7 +71,15 @@ class Publisher:
                 report = files.write(out / "exercise-report.html", render_class_report([exercise]))
             replace_file(self._marker, number, durable=False)
             self._last_number = number
-        return Publication(grades, table, spreadsheet, review, report, len(pairs), files.changed)
+        return Publication(
+            grades=grades,
+            table=table,
+            spreadsheet=spreadsheet,
+            review_page=review,
+            exercise_report=report,
+            similar=len(pairs),
+            edited=files.changed,
+        )
 
     def _write_reports(self, book: Gradebook, files: OutputFiles, grades: list[Grade]) -> None:
         for row in grades:

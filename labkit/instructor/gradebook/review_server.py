@@ -153,7 +153,13 @@ class ReviewServer(ThreadingHTTPServer):
             return [
                 *(revised(record, answer, points, comment) if is_everywhere else ()),
                 *(
-                    WrittenMark(row.student, answer.id, answer.digest, points, comment)
+                    WrittenMark(
+                        student=row.student,
+                        question=answer.id,
+                        digest=answer.digest,
+                        points=points,
+                        comment=comment,
+                    )
                     for row in groups[index].rows
                 ),
             ]

@@ -150,6 +150,6 @@ def show_results(out: Path) -> None:
         print(f"{title}: {path.as_uri()}")
     print(f"to decide the cases: labkit gradebook review {quote(str(out))}", flush=True)
     # Without a desktop, Python would start a text browser in this terminal.
-    if any(map(os.environ.get, ("BROWSER", "DISPLAY", "WAYLAND_DISPLAY"))):
+    if any(map(os.getenv, ("BROWSER", "DISPLAY", "WAYLAND_DISPLAY"))):
         for path in pages.values():
             webbrowser.open_new_tab(path.as_uri())

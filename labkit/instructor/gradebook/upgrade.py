@@ -119,16 +119,16 @@ def _graded_facts(folder: Path, contents: Contents) -> Iterator[Fact]:
     results, settings = _stored_results(folder), _entries(folder / "run.settings")
     names = ("title", "conditions", "solutions", "given_code", "solution_code")
     exercise = results[0]["exercise"] if results else ""
-    yield facts.Checks(exercise, **{n: settings[n] for n in names if n in settings})
+    yield facts.Checks(exercise=exercise, **{n: settings[n] for n in names if n in settings})
     if due := settings.get("due"):
         yield _deadline(due, settings)
     for stored in results:
         result, work = _result(stored), stored.get("work", "")
         progress = folder / f"{slug(result.student)}.progress"
         yield facts.Upload(
-            result.student,
-            work,
-            _origin(stored.get("origin", {})),
+            student=result.student,
+            work=work,
+            origin=_origin(stored.get("origin", {})),
             attempt=result.attempt,
             problem=result.reason if result.status in ("missing", "unreadable", "blank") else "",
             is_missing=result.status == "missing",
@@ -138,7 +138,7 @@ def _graded_facts(folder: Path, contents: Contents) -> Iterator[Fact]:
     graded = {stored["student"] for stored in results}
     for student, origin in settings.get("pending", {}).items():
         if student not in graded:
-            yield facts.Upload(student, "", _origin(origin))
+            yield facts.Upload(student=student, work="", origin=_origin(origin))
     yield from _roster_facts(folder)
     if (policy := folder / "policy.toml").exists():
         yield facts.Rules(decode(policy.read_bytes(), str(policy)))
@@ -146,7 +146,7 @@ def _graded_facts(folder: Path, contents: Contents) -> Iterator[Fact]:
 
 def _deadline(due: str, settings: dict[str, Any]) -> facts.Deadline:
     if not settings.get("is_course_due"):
-        return facts.Deadline(due)  # --due was compared with each time as it was written
+        return facts.Deadline(due=due)  # --due was compared with each time as it was written
     return deadline_at(due, settings.get("timezone", ""), is_from_course=True)
 
 
@@ -195,9 +195,11 @@ def _replays(stored: dict[str, Any], result: Result, work: str) -> Iterator[fact
         earlier = replace(earlier, review=[])
     cause = ""
     for score, next_cause in changes:
-        yield facts.Replay(work, replace(earlier, score=score), cause)
+        yield facts.Replay(work=work, result=replace(earlier, score=score), cause=cause)
         cause = next_cause
-    yield facts.Replay(work, result, cause, f"{slug(result.student)}.ipynb")
+    yield facts.Replay(
+        work=work, result=result, cause=cause, notebook=f"{slug(result.student)}.ipynb"
+    )
 
 
 def _roster_facts(folder: Path) -> Iterator[Fact]:
@@ -208,9 +210,13 @@ def _roster_facts(folder: Path) -> Iterator[Fact]:
         if roster.platform == "moodle":
             for person in roster.people:
                 origin = person.origin
-                statuses[person.label] = facts.Status(person.label, origin.late, origin.is_draft)
+                statuses[person.label] = facts.Status(
+                    student=person.label, late=origin.late, is_draft=origin.is_draft
+                )
     for label, status in _entries(folder / "roster.statuses").items():
-        statuses[label] = facts.Status(label, status["late"], status["is_draft"])
+        statuses[label] = facts.Status(
+            student=label, late=status["late"], is_draft=status["is_draft"]
+        )
     yield from statuses.values()
 
 
@@ -231,7 +237,13 @@ def _decisions(path: Path, grades: list[Grade]) -> Iterator[facts.Decision]:
         action = Action.KEEP if points is None else Action.POINTS
         if points is None and all(row.score is None for row in own):
             action = Action.COMMENT
-        yield facts.Decision(name, action, points, entry.get("comment") or None, _basis(entry, own))
+        yield facts.Decision(
+            student=name,
+            action=action,
+            points=points,
+            comment=entry.get("comment") or None,
+            basis=_basis(entry, own),
+        )
 
 
 def _basis(entry: dict[str, Any], rows: list[Grade]) -> Basis:
@@ -254,7 +266,13 @@ def _basis(entry: dict[str, Any], rows: list[Grade]) -> Basis:
     reasons = {key for row in rows for key in row.basis.reasons}
     reasons -= {reason.key for row in rows for reason in row.review if not was_settled(reason)}
     work = entry.get("work", "")
-    return Basis(work, work, replayed, entry.get("maximum", 0), sorted(reasons))
+    return Basis(
+        work=work,
+        newest=work,
+        replayed=replayed,
+        maximum=entry.get("maximum", 0),
+        reasons=sorted(reasons),
+    )
 
 
 def _written_marks(path: Path) -> Iterator[facts.WrittenMark]:
@@ -267,7 +285,13 @@ def _written_marks(path: Path) -> Iterator[facts.WrittenMark]:
             )
         for student, mark in marks.items():
             digest, comment = mark.get("digest", ""), mark.get("comment", "")
-            yield facts.WrittenMark(student, question, digest, mark["points"], comment)
+            yield facts.WrittenMark(
+                student=student,
+                question=question,
+                digest=digest,
+                points=mark["points"],
+                comment=comment,
+            )
 
 
 def _is_valid(entry: Any, *, needs_points: bool) -> bool:

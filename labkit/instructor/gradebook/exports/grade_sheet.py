@@ -12,7 +12,7 @@ from labkit.base.errors import InvalidParameter
 from labkit.instructor.gradebook.lms.roster import MOODLE_NO, Person, Roster, fold
 from labkit.instructor.gradebook.lms.sheet import Field
 from labkit.instructor.gradebook.marks.grade import ABSENT, MARKED, Grade
-from labkit.instructor.gradebook.marks.seats import Claim, assign
+from labkit.instructor.gradebook.marks.students import Uploader, assign
 
 _NUMBER = re.compile(r"\d+(?:([.,])(\d+))?")
 _GROUPED_NUMBER = re.compile(r"\d{1,3}(?:([., ])\d{3})+(?!\1)([.,]\d+)")
@@ -27,7 +27,7 @@ class CellChange(NamedTuple):
     new: str
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class FilledSheet:
     """A filled sheet. `unchanged` has its other students by reason, `unplaced` other marks."""
 
@@ -55,54 +55,80 @@ def fill_sheet(
     """
     index = _grade_column(roster, column, titles)
     grades = [row for row in grades if row.reason != ABSENT]
-    rows = {row.student: row for row in grades}
-    claims = [Claim(row.student, row.origin, _weight(row)) for row in grades]
-    owners, matches = assign(claims, roster)
-    assigned = {label: rows[student] for label, student in owners.items()}
-    if not assigned:
-        raise InvalidParameter(
-            f"cannot fill {roster.name}: none of its students has a submission here",
-            hint="download the sheet of this course and this assignment",
-        )
-    possible = {p.label for match in matches.values() for p in match.people}
+    assigned, with_work = _assign_grades(grades, roster)
     values: dict[Field, str] = {}
     unchanged: dict[str, list[str]] = {}
     changes = []
     for person in roster.people:
-        if len(person.row) <= max(index, roster.maximum_column or 0):
-            raise InvalidParameter(
-                f"cannot fill {roster.name}: the row of {person.label} is incomplete",
-                hint="download the sheet again",
-            )
-        cell, row = person.row[index], assigned.get(person.label)
-        is_absent = person.label not in possible
-        share = 0.0 if is_absent and zero_missing and not cell.value else None
-        if row is not None and row.score is not None:
-            share = row.score / row.max
-        label = person.label
-        if cell.value.upper() == "EX":
-            reason = "excused"
-        elif share is None:
-            reason = "handed in nothing" if is_absent else "need a mark by hand"
-        elif row is not None and row.unmarked:
-            reason = "have a written answer that is not marked yet"
-        elif row is not None and row.is_undecided:
-            reason = "have a mark that you have not decided yet"
-        elif _is_locked(roster, person):
+        label, row, cell = person.label, assigned.get(person.label), _cell(roster, person, index)
+        is_absent = label not in with_work
+        is_zeroed = is_absent and zero_missing and not cell.value
+        reason = _why_no_grade(cell, row, is_absent=is_absent, is_zeroed=is_zeroed)
+        if not reason and _is_locked(roster, person):
             reason = "locked in Moodle"
-        elif _is_same(cell.value, value := _scaled(share, roster, person.row, index)):
-            reason = "have this grade already"
+        if reason:
+            unchanged.setdefault(reason, []).append(label)
+            continue
+        value = _scaled(_share(row), roster, person.row, index)
+        if _is_same(cell.value, value):
+            unchanged.setdefault("have this grade already", []).append(label)
         elif cell.value and not replace:
-            reason, label = "have another grade (--replace)", f"{label} ({cell.value}, not {value})"
+            conflict = f"{label} ({cell.value}, not {value})"
+            unchanged.setdefault("have another grade (--replace)", []).append(conflict)
         else:
             values[cell] = value
             changes.append(CellChange(label, cell.value, value))
-            continue
-        unchanged.setdefault(reason, []).append(label)
     placed = {row.student for row in assigned.values()}
     unplaced = [row.student for row in grades if row.student not in placed]
     data = roster.sheet.with_values(values)
-    return FilledSheet(data, roster.header[index], len(values), unchanged, unplaced, changes)
+    return FilledSheet(
+        data=data,
+        column=roster.header[index],
+        filled=len(values),
+        unchanged=unchanged,
+        unplaced=unplaced,
+        changes=changes,
+    )
+
+
+def _assign_grades(grades: Sequence[Grade], roster: Roster) -> tuple[dict[str, Grade], set[str]]:
+    """Return the grade for each label on the sheet, and the labels that may have handed in work."""
+    rows = {row.student: row for row in grades}
+    uploaders = [Uploader(row.student, row.origin, _weight(row)) for row in grades]
+    owners, matches = assign(uploaders, roster)
+    if not owners:
+        raise InvalidParameter(
+            f"cannot fill {roster.name}: none of its students has a submission here",
+            hint="download the sheet of this course and this assignment",
+        )
+    with_work = {person.label for match in matches.values() for person in match.people}
+    return {label: rows[student] for label, student in owners.items()}, with_work
+
+
+def _cell(roster: Roster, person: Person, column: int) -> Field:
+    if len(person.row) <= max(column, roster.maximum_column or 0):
+        raise InvalidParameter(
+            f"cannot fill {roster.name}: the row of {person.label} is incomplete",
+            hint="download the sheet again",
+        )
+    return person.row[column]
+
+
+def _why_no_grade(cell: Field, row: Grade | None, *, is_absent: bool, is_zeroed: bool) -> str:
+    """Return why a student has no grade to enter, or "" if they have one."""
+    if cell.value.upper() == "EX":
+        return "excused"
+    if is_absent:
+        return "" if is_zeroed else "handed in nothing"
+    if row is None or row.score is None:
+        return "need a mark by hand"
+    if row.unmarked:
+        return "have a written answer that is not marked yet"
+    return "have a mark that you have not decided yet" if row.is_undecided else ""
+
+
+def _share(row: Grade | None) -> float:
+    return 0.0 if row is None or row.score is None else row.score / row.max
 
 
 def _weight(row: Grade) -> int:

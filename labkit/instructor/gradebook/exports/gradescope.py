@@ -2,13 +2,35 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import NotRequired, TypedDict
 
 from labkit.grading.reports.result_json import GradedCheck
 from labkit.instructor.gradebook.marks.grade import Grade, report_view
 
 
-def gradescope_results(row: Grade) -> dict[str, Any]:
+class GradescopeTest(TypedDict):
+    name: str
+    number: NotRequired[str]
+    score: float
+    max_score: float
+    status: NotRequired[str]
+    output: str
+    visibility: NotRequired[str]
+
+
+class GradescopeResults(TypedDict):
+    score: float
+    execution_time: int
+    output: str
+    output_format: str
+    test_output_format: str
+    test_name_format: str
+    visibility: str
+    stdout_visibility: str
+    tests: list[GradescopeTest]
+
+
+def gradescope_results(row: Grade) -> GradescopeResults:
     """Return the document. Gradescope requires a score, so an open case gets a provisional 0."""
     view = report_view(row, "")
     lines = [view["reason"], view["adjustments"], row.comment, *row.notes]
@@ -20,32 +42,37 @@ def gradescope_results(row: Grade) -> dict[str, Any]:
     tests = [_test(number, entry) for number, entry in enumerate(checks, 1)]
     for number, answer in enumerate(row.written, 1):
         if score is not None and answer.score is not None:
-            points = {"score": answer.score, "max_score": answer.points}
-            tests.append({"name": f"written question {number}", "output": answer.comment, **points})
-    return {
-        "score": score or 0,
-        "execution_time": round(row.seconds),
-        "output": "\n".join(filter(None, lines)),
-        "output_format": "text",
-        "test_output_format": "text",
-        "test_name_format": "text",
-        "visibility": "visible",
-        "stdout_visibility": "hidden",
-        "tests": tests,
-    }
+            test = GradescopeTest(
+                name=f"written question {number}",
+                output=answer.comment,
+                score=answer.score,
+                max_score=answer.points,
+            )
+            tests.append(test)
+    return GradescopeResults(
+        score=score or 0,
+        execution_time=round(row.seconds),
+        output="\n".join(filter(None, lines)),
+        output_format="text",
+        test_output_format="text",
+        test_name_format="text",
+        visibility="visible",
+        stdout_visibility="hidden",
+        tests=tests,
+    )
 
 
-def _test(number: int, entry: GradedCheck) -> dict[str, Any]:
-    test = {
-        "name": entry["title"],
-        "number": str(number),
-        "score": entry["score"],
-        "max_score": entry["max"],
-        "status": "passed" if entry["state"] == "passed" else "failed",
-        "output": "\n".join(
+def _test(number: int, entry: GradedCheck) -> GradescopeTest:
+    test = GradescopeTest(
+        name=entry["title"],
+        number=str(number),
+        score=entry["score"],
+        max_score=entry["max"],
+        status="passed" if entry["state"] == "passed" else "failed",
+        output="\n".join(
             f"expected {loss['expected']}, found {loss['found']}" for loss in entry["losses"]
         ),
-    }
+    )
     if entry.get("hidden"):
         test |= {"name": "a hidden check", "output": "", "visibility": "after_published"}
     return test

@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import NamedTuple
 
 from labkit.base.errors import InvalidParameter
 from labkit.grading.submissions.origin import Origin
@@ -38,7 +39,7 @@ _INTEGER = re.compile(r"[1-9]\d{0,4}")
 _DRAFT = re.compile(r"(draft|entwurf|brouillon|borrador|bozza|kladwerk|rascunho)\b", re.IGNORECASE)
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Person:
     """A student on a roster. `label` is unique in it, and `row` has the student's cells."""
 
@@ -50,7 +51,7 @@ class Person:
     """The time of the submission, in the words of Moodle's worksheet."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Roster:
     """A class. `platform` is "moodle", "canvas" or "".
 
@@ -96,7 +97,7 @@ def parse_roster(data: bytes, name: str) -> Roster:
     for sheet, index in candidates:
         header = tuple(field.value for field in sheet.rows[index])
         rows = [row for row in sheet.rows[index + 1 :] if tuple(f.value for f in row) != header]
-        empty = Roster(name, "", sheet, header, ())
+        empty = Roster(name=name, platform="", sheet=sheet, header=header, people=())
         roster = rows and (_moodle(empty, rows) or _headed(empty, rows))
         if roster and roster.people:
             return _with_unique_labels(roster)
@@ -120,54 +121,107 @@ def _columns(header: Sequence[str]) -> dict[str, int]:
     }
 
 
+class _Landmarks(NamedTuple):
+    """The columns of a Moodle worksheet from which the others are found."""
+
+    participant: int
+    grade: int
+    maximum: int | None
+    time: int | None
+
+
+@dataclass(frozen=True, kw_only=True)
+class _MoodleColumns:
+    """The columns that describe a participant. `status` has all that may hold the status."""
+
+    participant: int
+    name: int | None
+    login: int | None
+    email: int | None
+    group: int | None
+    status: Sequence[int]
+    time: int | None
+
+
 def _moodle(roster: Roster, rows: Sequence[tuple[Field, ...]]) -> Roster | None:
-    """Read Moodle's worksheet. Headings are translated, so content identifies the columns."""
-    header = roster.header
+    """Read Moodle's worksheet, or return None if the sheet is none."""
+    landmarks = _english_landmarks(roster.header) or _translated_landmarks(roster.header, rows)
+    if landmarks is None:
+        return None
+    matches = {row: _PARTICIPANT.fullmatch(_value(row, landmarks.participant)) for row in rows}
+    numbers = {row: match[2] for row, match in matches.items() if match}
+    columns = _moodle_columns(roster.header, list(numbers), landmarks)
+    people = tuple(_participant(row, number, columns) for row, number in numbers.items())
+    return replace(roster, platform="moodle", people=people, maximum_column=landmarks.maximum)
+
+
+def _english_landmarks(header: Sequence[str]) -> _Landmarks | None:
     folded = [fold(heading) for heading in header]
-    is_english = {"identifier", "grade"} <= set(folded)
-    first = folded.index("identifier") if is_english else next(i for i, h in enumerate(header) if h)
+    if "identifier" not in folded or "grade" not in folded:
+        return None
+    return _Landmarks(
+        participant=folded.index("identifier"),
+        grade=folded.index("grade"),
+        maximum=folded.index("maximumgrade") if "maximumgrade" in folded else None,
+        time=folded.index(_SUBMITTED) if _SUBMITTED in folded else None,
+    )
+
+
+def _translated_landmarks(
+    header: Sequence[str], rows: Sequence[tuple[Field, ...]]
+) -> _Landmarks | None:
+    """Find the columns by their content: every row begins with the same word and a number."""
+    first = next(index for index, heading in enumerate(header) if heading)
+    if len(header) < 6 or _PARTICIPANT.fullmatch(header[first]) or fold(header[first]) == "student":
+        return None
     matches = [_PARTICIPANT.fullmatch(_value(row, first)) for row in rows]
-    if not is_english and (len(header) < 6 or _PARTICIPANT.fullmatch(header[first])):
+    if not all(matches) or len({match[1] for match in matches if match}) > 1:
         return None
-    if not is_english and (not all(matches) or len({m[1] for m in matches if m}) > 1):
+    maximum = _maximum_column(rows, len(header))
+    if maximum is None:
         return None
-    students = [(row, match[2]) for row, match in zip(rows, matches, strict=True) if match]
-    rows = [row for row, _ in students]
-    maximum = folded.index("maximumgrade") if "maximumgrade" in folded else None
-    if not is_english:
-        maximum = _maximum_column(rows, len(header))
-        if maximum is None or folded[first] == "student":
-            return None
-    end = folded.index("grade") if is_english else (maximum or 0) - 1
-    columns = _columns(header)
-    emails = (i for i in range(first, end) if any("@" in _value(row, i) for row in rows))
-    email = columns.get("email", next(emails, None))
+    # "Grade can be changed" stands between the maximum and the time.
+    return _Landmarks(participant=first, grade=maximum - 1, maximum=maximum, time=maximum + 2)
+
+
+def _moodle_columns(
+    header: Sequence[str], rows: Sequence[tuple[Field, ...]], landmarks: _Landmarks
+) -> _MoodleColumns:
+    headed, folded = _columns(header), [fold(heading) for heading in header]
+    before_grade = range(landmarks.participant, landmarks.grade)
+    emails = (index for index in before_grade if any("@" in _value(row, index) for row in rows))
+    email = headed.get("email", next(emails, None))
     # With blind marking there is neither a name nor an address.
-    name = columns.get("name", first + 1 if email is not None and email > first + 1 else None)
-    status = [folded.index("status")] if "status" in folded else range(first, end)
-    times = folded.index(_SUBMITTED) if _SUBMITTED in folded else None
-    if not is_english and maximum is not None:
-        times = maximum + 2  # after "Grade can be changed"
-    people = []
-    for row, number in students:
-        full_name = _value(row, name) or _value(row, first).removesuffix(number).strip()
-        label = f"{full_name.replace('_', ' ').replace('/', ' ')}_{number}"
-        origin = Origin(
-            "moodle",
-            number,
-            full_name,
-            _value(row, columns.get("login")),
-            _value(row, email),
-            late=delay_text(
-                _value(row, i) for i in status if i not in (name, columns.get("group"))
-            ),
-            # In an assignment for groups, Moodle would take this number for a group's.
-            feedback_prefix="" if "group" in columns else f"{label}_assignsubmission_file/",
-            is_draft=any(_DRAFT.match(_value(row, i)) for i in status if i != name),
-        )
-        time = _value(row, times).strip("-")
-        people.append(Person(label, origin, _value(row, columns.get("group")), row, time))
-    return replace(roster, platform="moodle", people=tuple(people), maximum_column=maximum)
+    second = landmarks.participant + 1
+    return _MoodleColumns(
+        participant=landmarks.participant,
+        name=headed.get("name", second if email is not None and email > second else None),
+        login=headed.get("login"),
+        email=email,
+        group=headed.get("group"),
+        status=[folded.index("status")] if "status" in folded else before_grade,
+        time=landmarks.time,
+    )
+
+
+def _participant(row: tuple[Field, ...], number: str, columns: _MoodleColumns) -> Person:
+    anonymous = _value(row, columns.participant).removesuffix(number).strip()
+    name = _value(row, columns.name) or anonymous
+    label = f"{name.replace('_', ' ').replace('/', ' ')}_{number}"
+    status = {index: _value(row, index) for index in columns.status if index != columns.name}
+    origin = Origin(
+        platform="moodle",
+        id=number,
+        name=name,
+        login=_value(row, columns.login),
+        email=_value(row, columns.email),
+        late=delay_text(text for index, text in status.items() if index != columns.group),
+        # In an assignment for groups, Moodle would take this number for a group's.
+        feedback_prefix=f"{label}_assignsubmission_file/" if columns.group is None else "",
+        is_draft=any(map(_DRAFT.match, status.values())),
+    )
+    time = _value(row, columns.time).strip("-")
+    return Person(label=label, origin=origin, group=_value(row, columns.group), row=row, time=time)
 
 
 def _maximum_column(rows: Sequence[tuple[Field, ...]], width: int) -> int | None:
@@ -196,24 +250,36 @@ def _headed(roster: Roster, rows: Sequence[tuple[Field, ...]]) -> Roster | None:
     folded = {fold(heading) for heading in roster.header}
     points_row = next((row for row in rows if _has_points_possible(row)), ())
     is_canvas = {"id", "section"} <= folded and bool(points_row or "sisloginid" in folded)
-    people = []
-    for row in rows:
-        cells = {key: _value(row, columns.get(key)) for key in _HEADINGS}
-        if row is points_row or (is_canvas and not cells["id"]):
-            continue
-        name = cells["name"]
-        if cells["given"] or cells["family"]:
-            name = f"{cells['family'] or name}, {cells['given']}".strip(", ")
-        identifier, number = cells["identifier"], cells["id"].lstrip("#").removesuffix(".0")
-        email = cells["email"] or (identifier if "@" in identifier else "")
-        origin = Origin(
-            "canvas" if is_canvas else "", number, name or identifier, cells["login"], email
-        )
-        label = f"{fold(name)}_{number}" if is_canvas else origin.login or name or email or number
-        if fold(label := label or identifier):
-            people.append(Person(label, origin, cells["group"], row))
     platform = "canvas" if is_canvas else ""
-    return replace(roster, platform=platform, people=tuple(people), points_row=points_row)
+    listed = [_listed_person(row, columns, platform) for row in rows if row is not points_row]
+    people = tuple(filter(None, listed))
+    return replace(roster, platform=platform, people=people, points_row=points_row)
+
+
+def _listed_person(
+    row: tuple[Field, ...], columns: Mapping[str, int], platform: str
+) -> Person | None:
+    """Return the student in a row under known headings, or None if it names none."""
+    cells = {key: _value(row, columns.get(key)) for key in _HEADINGS}
+    if platform == "canvas" and not cells["id"]:
+        return None
+    name, identifier = cells["name"], cells["identifier"]
+    if cells["given"] or cells["family"]:
+        name = f"{cells['family'] or name}, {cells['given']}".strip(", ")
+    origin = Origin(
+        platform=platform,
+        id=cells["id"].lstrip("#").removesuffix(".0"),
+        name=name or identifier,
+        login=cells["login"],
+        email=cells["email"] or (identifier if "@" in identifier else ""),
+    )
+    if platform == "canvas":
+        label = f"{fold(name)}_{origin.id}"
+    else:
+        label = next(filter(None, (origin.login, name, origin.email, origin.id)), identifier)
+    return (
+        Person(label=label, origin=origin, group=cells["group"], row=row) if fold(label) else None
+    )
 
 
 def _has_points_possible(row: Sequence[Field]) -> bool:

@@ -14,7 +14,7 @@ from labkit.grading.submissions.origin import Origin
 from labkit.instructor.gradebook.record.facts import Upload
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Attempt:
     """One handing in, however often it was downloaded."""
 
@@ -49,7 +49,14 @@ def attempts(uploads: Sequence[Upload]) -> list[Attempt]:
         origin = same[-1].origin
         rank = origin.sequence if has_numbers else _seconds(origin) if has_times else 0
         # A copy of an old download has new times, and must not make its work the newest.
-        found.append(Attempt(same[-1], same[0], rank, min(upload.modified for upload in same)))
+        found.append(
+            Attempt(
+                upload=same[-1],
+                first=same[0],
+                rank=rank,
+                modified=min(upload.modified for upload in same),
+            )
+        )
     return sorted(found, key=lambda attempt: attempt.order)
 
 

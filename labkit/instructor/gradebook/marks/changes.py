@@ -39,7 +39,7 @@ def cause_of(result: Result, earlier: Sequence[Replay]) -> str:
 
 def mark_changes(replays: Sequence[Replay]) -> list[MarkChange]:
     return [
-        MarkChange(old.result.score or 0, new.result.score or 0, new.cause)
+        MarkChange(old=old.result.score or 0, new=new.result.score or 0, cause=new.cause)
         for old, new in pairwise(_marked(replays))
         if old.result.score != new.result.score
     ]

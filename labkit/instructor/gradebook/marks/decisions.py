@@ -24,7 +24,7 @@ _ABOUT_THE_REPLAY = {
 """The reasons that only question the checks' points, which the instructor's own replace."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Standing:
     """What a student's decisions add up to."""
 
@@ -85,7 +85,7 @@ def standing(record: Record, group: str, own_names: Sequence[str]) -> Standing:
         elif decision.action is not Action.COMMENT:
             given, last = (None if decision.points is None else decision), decision
             seen = reasons
-    return Standing(given, last, commented, frozenset(seen))
+    return Standing(given=given, last=last, commented=commented, seen=frozenset(seen))
 
 
 def decide(
@@ -107,7 +107,13 @@ def decide(
             )
         action = Action.COMMENT
     reasons = sorted({key for member in rows for key in member.basis.reasons})
-    return Decision(student, action, points, comment, replace(row.basis, reasons=reasons))
+    return Decision(
+        student=student,
+        action=action,
+        points=points,
+        comment=comment,
+        basis=replace(row.basis, reasons=reasons),
+    )
 
 
 def choices(row: Grade) -> dict[str, str]:
@@ -135,35 +141,60 @@ def chosen(row: Grade, choice: str, typed: str, comment: str | None, *, is_bulk:
             f"you have set the mark of {row.student} by hand",
             hint="leave this student out, and decide their case by itself",
         )
-    action, points = Action.KEEP, None
-    is_stale = has_reason(row.review, ReasonKind.DECISION)
     if choice in ("points", "zero"):
-        action, points = Action.POINTS, parse_mark(typed, row) if choice == "points" else 0.0
-    elif typed.strip():
+        points = parse_mark(typed, row) if choice == "points" else 0.0
+        return decide(row.student, [row], Action.POINTS, points, comment)
+    if typed.strip():
         raise InvalidParameter(
             f"you typed {typed.strip()!r} as the points, but pressed another button",
             hint="press “Set these points”, or empty the field",
         )
-    elif choice == "comment":
-        action = Action.COMMENT
-    elif choice not in ("saved", "replayed", "keep"):
+    if choice == "saved" and is_bulk:
+        return _offered_to_many(row, comment)
+    if choice == "saved" and row.saved_score is not None:
+        return decide(row.student, [row], Action.POINTS, row.saved_score, comment)
+    return decide(row.student, [row], _action_of(row, choice, is_bulk=is_bulk), comment=comment)
+
+
+def _action_of(row: Grade, choice: str, *, is_bulk: bool) -> Action:
+    """Return what a button does that gives no points itself. Raises InvalidParameter."""
+    if choice == "comment":
+        return Action.COMMENT
+    if choice not in ("saved", "replayed", "keep"):
         raise InvalidParameter(f"there is no choice {choice!r}")
-    elif choice == "saved" and row.saved_score is not None:
-        action, points = Action.OFFER if is_bulk else Action.POINTS, row.saved_score
-    elif row.score is None and not (is_bulk and choice == "saved"):
+    if row.score is None:
         raise InvalidParameter(f"{row.student} has no {choice} mark", hint="leave this student out")
-    elif choice == "replayed" and row.status == MARKED and (is_stale or not is_bulk):
+    if choice == "replayed" and row.status == MARKED and (_is_stale(row) or not is_bulk):
+        return Action.REPLAYED
+    if choice == "saved" and _has_risen(row):
+        return Action.REPLAYED
+    return Action.KEEP
+
+
+def _offered_to_many(row: Grade, comment: str | None) -> Decision:
+    """Return one student's part of the button that gives many their saved or earlier marks."""
+    if row.saved_score is not None:
+        action = Action.OFFER
+    elif _has_risen(row):
         action = Action.REPLAYED
-    elif choice == "saved" and (row.basis.replayed or 0) > (row.checks_score or 0):
-        action = Action.REPLAYED  # the checks now give more than the earlier mark
-    if is_bulk and choice == "saved":
-        # This button says nothing about a case's other reasons, such as an unknown delay.
-        unseen = {reason.key for reason in row.review if "offer" not in reason.facts}
-        reasons = [key for key in row.basis.reasons if key not in unseen]
-        row = replace(row, basis=replace(row.basis, reasons=reasons))
-        if action is Action.KEEP and not (is_stale and row.status == MARKED):
-            action = Action.COMMENT
-    return decide(row.student, [row], action, points, comment)
+    elif row.status == MARKED and _is_stale(row):
+        action = Action.KEEP
+    else:
+        action = Action.COMMENT
+    # This button says nothing about a case's other reasons, such as an unknown delay.
+    unseen = {reason.key for reason in row.review if "offer" not in reason.facts}
+    basis = replace(row.basis, reasons=[key for key in row.basis.reasons if key not in unseen])
+    return decide(row.student, [replace(row, basis=basis)], action, row.saved_score, comment)
+
+
+def _is_stale(row: Grade) -> bool:
+    """Return whether the facts have changed since the last decision."""
+    return has_reason(row.review, ReasonKind.DECISION)
+
+
+def _has_risen(row: Grade) -> bool:
+    """Return whether the checks now give more than the mark that was set."""
+    return (row.basis.replayed or 0) > (row.checks_score or 0)
 
 
 def clear(record: Record, names: Sequence[str]) -> list[Reversal]:

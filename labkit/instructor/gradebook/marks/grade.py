@@ -23,7 +23,7 @@ _ALWAYS_IN_DOUBT = {
 _IN_DOUBT_IF_POINTS_ARE_LOST = {ReasonKind.FILES, ReasonKind.UPLOADS, ReasonKind.GRADER}
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class MarkChange:
     """A new mark for the same files. `cause` is a clause, such as "the exercise was corrected"."""
 
@@ -32,7 +32,7 @@ class MarkChange:
     cause: str
 
 
-@dataclass
+@dataclass(kw_only=True)
 class Grade(Result):
     """The result that counts, with the decisions, the written answers and the policy applied.
 

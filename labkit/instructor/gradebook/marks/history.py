@@ -11,7 +11,7 @@ from labkit.instructor.gradebook.record.record import Record
 from labkit.lessons.checks.report import format_points
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Event:
     """A line of a history. `reversible` is the number of a decision that can be taken back."""
 
@@ -36,7 +36,9 @@ def history(row: Grade, record: Record) -> list[Event]:
             is_reversed = fact.number in record.reversed
             is_open = isinstance(fact, facts.Decision | facts.WrittenMark) and not is_reversed
             time = fact.at[:16].replace("T", " ")
-            events.append(Event(time, text, fact.number * is_open, is_reversed))
+            events.append(
+                Event(at=time, text=text, reversible=fact.number * is_open, is_reversed=is_reversed)
+            )
     return events
 
 

@@ -25,7 +25,7 @@ _TIMED_PLATFORMS = ("blackboard", "brightspace")
 _DEDUCTING_PLATFORMS = {"canvas": "Canvas", "moodle": "Moodle"}
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Lateness:
     """The begun `days` that count, or None if their number is unknown. `text` describes them."""
 
@@ -81,9 +81,9 @@ def lateness(
     if stated_days is not None:
         delay, is_unreadable = (stated_days * DAY_S,) * 2, False
     if delay is None:
-        return Lateness(None, text, is_unreadable)
+        return Lateness(days=None, text=text, is_unreadable=is_unreadable)
     least, most = (_begun_days(seconds, terms) for seconds in delay)
-    return Lateness(least if least == most else None, text)
+    return Lateness(days=least if least == most else None, text=text)
 
 
 def _delay(origin: Origin, deadline: Deadline) -> tuple[float, float] | None:

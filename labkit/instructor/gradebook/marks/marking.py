@@ -17,17 +17,18 @@ from labkit.instructor.gradebook.marks.changes import (
     mark_changes,
 )
 from labkit.instructor.gradebook.marks.class_doubts import Comparison
-from labkit.instructor.gradebook.marks.contenders import (
-    Contender,
-    Field,
+from labkit.instructor.gradebook.marks.counted_attempt import (
+    Choice,
+    StudentAttempt,
+    StudentWork,
     choose,
-    field_of,
     terms_of,
+    work_of,
 )
 from labkit.instructor.gradebook.marks.decisions import Standing, standing
 from labkit.instructor.gradebook.marks.grade import ABSENT, MARKED, Grade
 from labkit.instructor.gradebook.marks.lateness import Lateness, late_reasons, penalty
-from labkit.instructor.gradebook.marks.seats import Claim, Seat, seats
+from labkit.instructor.gradebook.marks.students import Student, Uploader, list_students
 from labkit.instructor.gradebook.marks.written import with_mark
 from labkit.instructor.gradebook.policy import Terms
 from labkit.instructor.gradebook.record.facts import (
@@ -54,9 +55,9 @@ class ClassState:
             student: newest(attempts(uploads)).upload
             for student, uploads in sorted(record.uploads.items())
         }
-        claims = [Claim(name, u.origin, not u.is_missing) for name, u in self.newest.items()]
-        found = seats(claims, record.roster) if claims else ()
-        self.seats = sorted(found, key=lambda seat: (seat.label.casefold(), seat.label))
+        uploaders = [Uploader(name, u.origin, not u.is_missing) for name, u in self.newest.items()]
+        students = list_students(uploaders, record.roster) if uploaders else ()
+        self.students = sorted(students, key=lambda row: (row.label.casefold(), row.label))
         replays = {name: record.last_replay(name, u.work) for name, u in self.newest.items()}
         self.results = [replay.result for replay in replays.values() if replay]
         self.pending = [student for student, replay in replays.items() if replay is None]
@@ -76,9 +77,9 @@ class ClassState:
 
     def needed(self) -> Iterator[Upload]:
         """Yield the uploads whose marks decide a grade. A group's come once for each member."""
-        for seat in self.seats:
-            if seat.source:
-                yield from (each.upload for each in field_of(seat, self._record).contenders)
+        for student in self.students:
+            if student.uploader:
+                yield from (attempt.upload for attempt in work_of(student, self._record).needed)
 
 
 class Marks:
@@ -97,51 +98,57 @@ class Marks:
         if self._state is None or len(decided) < len(added):
             self._state, self._grades = ClassState(self._record), {}
         elif names := set(decided):
-            for seat in self._state.seats:
-                if not names.isdisjoint((seat.label, seat.listed_as, seat.source)):
-                    self._grades.pop(seat.label, None)
+            for student in self._state.students:
+                if not names.isdisjoint((student.label, student.listed_as, student.uploader)):
+                    self._grades.pop(student.label, None)
         return self._state
 
     def grades(self) -> list[Grade]:
         """Return a row for each student, apart from those who are `pending`."""
         state = self.state
-        for seat in state.seats:
-            if seat.label not in self._grades:
-                self._grades[seat.label] = grade(seat, self._record, state)
-        return [row for seat in state.seats if (row := self._grades[seat.label])]
+        for student in state.students:
+            if student.label not in self._grades:
+                self._grades[student.label] = grade(student, self._record, state)
+        return [row for student in state.students if (row := self._grades[student.label])]
 
 
-def grade(seat: Seat, record: Record, state: ClassState) -> Grade | None:
+def grade(student: Student, record: Record, state: ClassState) -> Grade | None:
     """Return one student's grade, or None while their newest upload waits for its first replay.
 
-    A late penalty comes last, so it also applies to written answers and to points set by hand.
+    Each step returns a new grade. A late penalty comes last, so it also applies to written answers
+    and to points set by hand.
     """
-    group = seat.source if seat.is_member else ""
-    decided = standing(record, group, [name for name in seat.names if name != group])
-    if seat.source:
-        field = field_of(seat, record)
-        if (choice := choose(field, seat, record, decided)) is None:
+    own_names = [name for name in student.names if name != student.group]
+    decided = standing(record, student.group, own_names)
+    if student.uploader:
+        work = work_of(student, record)
+        choice = choose(work, student, record, decided)
+        if choice is None:
             return None
-        counted, floor = choice.counted, choice.floor
-        row, late, terms = _replayed(seat, counted, record, decided), counted.late, field.terms
-        row.review += [*choice.reasons, *_outdated(field, counted, record.checks)]
-        row.review += state.comparison.doubts.get(seat.source, ())
-        works = counted.upload.work, field.newest.upload.work
-        _note_choice(row, counted, field)
+        row = _replayed_grade(student, work, choice, record, decided)
+        row = _with_reasons(row, *state.comparison.doubts.get(student.uploader, ()))
+        late, terms, floor = choice.counted.late, work.terms, choice.floor
     elif state.model is not None:
-        row, late, works, floor = _absent(seat, state.model), Lateness(), ("", ""), 0
-        terms = terms_of(seat, row.origin, record)
+        row = _absent_grade(student, state.model)
+        late, terms, floor = Lateness(), terms_of(student, row.origin, record), 0
     else:
         return None
-    row.review += seat.doubts
-    row.basis = Basis(*works, row.score, row.max)
-    _apply_decisions(row, decided)
-    _add_written_answers(row, record)
-    _apply_terms(row, late, terms, floor)
-    row.basis = replace(row.basis, reasons=[reason.key for reason in row.review])
-    unsettled = decided.unsettled(row.review, row.basis)
-    row.review = decided.changed_facts(row.basis) + _with_one_earlier_mark(unsettled)
-    return row
+    row = _with_reasons(row, *student.doubts)
+    row = _with_decisions(row, decided)
+    row = _with_written_answers(row, record)
+    row = _with_policy(row, late, terms, floor)
+    return _without_settled_reasons(row, decided)
+
+
+def _with_reasons(row: Grade, *reasons: ReviewReason) -> Grade:
+    return replace(row, review=[*row.review, *reasons])
+
+
+def _without_settled_reasons(row: Grade, decided: Standing) -> Grade:
+    """Keep every reason in the `basis`, and in `review` those that are still to be decided."""
+    basis = replace(row.basis, reasons=[reason.key for reason in row.review])
+    unsettled = _with_one_earlier_mark(decided.unsettled(row.review, basis))
+    return replace(row, basis=basis, review=decided.changed_facts(basis) + unsettled)
 
 
 def _with_one_earlier_mark(reasons: list[ReviewReason]) -> list[ReviewReason]:
@@ -151,48 +158,83 @@ def _with_one_earlier_mark(reasons: list[ReviewReason]) -> list[ReviewReason]:
     return [r for r in reasons if r.kind != ReasonKind.EARLIER_MARK or r is highest]
 
 
-def _replayed(seat: Seat, counted: Contender, record: Record, decided: Standing) -> Grade:
-    """Return the last replay of the work that counts, with what its earlier replays add."""
-    replays = counted.replays
-    row = Grade(**vars(replays[-1].result), origin=counted.origin, changes=mark_changes(replays))
-    row.student, row.listed_as, row.attempt = seat.label, seat.listed_as, counted.upload.attempt
-    row.submitted_as = seat.source if seat.is_member else ""
-    row.notebook = replays[-1].notebook if record.has_notebook(replays[-1]) else ""
-    row.notes, row.review = list(row.notes), list(row.review)
-    if has_reason(row.review, ReasonKind.MISMATCH) and is_mismatch_explained(replays):
-        row.review = [reason for reason in row.review if reason.kind != ReasonKind.MISMATCH]
-        row.evidence = {}
+def _replayed_grade(
+    student: Student, work: StudentWork, choice: Choice, record: Record, decided: Standing
+) -> Grade:
+    """Return the last replay of the attempt that counts, with what the other replays add."""
+    counted = choice.counted
+    replay = counted.replays[-1]
+    result = replay.result
+    if has_reason(result.review, ReasonKind.MISMATCH) and is_mismatch_explained(counted.replays):
+        others = [reason for reason in result.review if reason.kind != ReasonKind.MISMATCH]
+        result = replace(result, review=others, evidence={})
     is_same_work = decided.last is not None and decided.last.basis.work == counted.upload.work
-    row.review[:0] = fall(replays, decided.last if is_same_work else None)
-    for incident in row.incidents:
+    review = [
+        *fall(counted.replays, decided.last if is_same_work else None),
+        *result.review,
+        *_withdrawn_variants(result),
+        *([_DRAFT] if counted.origin.is_draft else []),
+        *choice.reasons,
+        *_outdated(work, counted, record.checks),
+    ]
+    notes = list(result.notes)
+    if counted.late.days != work.newest.late.days:
+        notes.append("your earlier upload counts, because the later one would not get more")
+    result = replace(
+        result, student=student.label, attempt=counted.upload.attempt, notes=notes, review=review
+    )
+    return Grade(
+        **vars(result),
+        origin=counted.origin,
+        submitted_as=student.group,
+        listed_as=student.listed_as,
+        basis=Basis(
+            work=counted.upload.work,
+            newest=work.newest.upload.work,
+            replayed=result.score,
+            maximum=result.max,
+        ),
+        changes=mark_changes(counted.replays),
+        notebook=replay.notebook if record.has_notebook(replay) else "",
+    )
+
+
+def _withdrawn_variants(result: Result) -> Iterator[ReviewReason]:
+    for incident in result.incidents:
         if incident.get("is_withdrawn"):  # its checks may be wrong, or impossible to meet
             text = f"had the variant {incident['variant']}, which is withdrawn"
-            row.list_for_review(ReasonKind.WITHDRAWN, text, variant=incident["variant"])
-    if row.origin.is_draft:
-        row.review.append(_DRAFT)
-    return row
+            yield ReviewReason(ReasonKind.WITHDRAWN, text, variant=incident["variant"])
 
 
-def _absent(seat: Seat, model: Result) -> Grade:
-    origin = replace(seat.person.origin, late="") if seat.person else Origin()
-    reason = "no submission could be assigned" if seat.doubts else ABSENT
-    row = Grade(seat.label, model.exercise, "missing", reason, None, model.max, "none", 0.0, "")
-    row.origin, row.listed_as = origin, seat.listed_as
-    row.written = [replace(answer, text="", pictures=[]) for answer in model.written]
-    return row
+def _absent_grade(student: Student, model: Result) -> Grade:
+    return Grade(
+        student=student.label,
+        exercise=model.exercise,
+        status="missing",
+        reason="no submission could be assigned" if student.doubts else ABSENT,
+        score=None,
+        max=model.max,
+        attempt="none",
+        seconds=0.0,
+        fingerprint="",
+        written=[replace(answer, text="", pictures=[]) for answer in model.written],
+        origin=replace(student.person.origin, late="") if student.person else Origin(),
+        listed_as=student.listed_as,
+        basis=Basis(maximum=model.max),
+    )
 
 
-def _outdated(field: Field, counted: Contender, checks: Checks) -> list[ReviewReason]:
+def _outdated(work: StudentWork, counted: StudentAttempt, checks: Checks) -> list[ReviewReason]:
     """Return a reason if an attempt that may count lacks a replay with today's checks."""
     has_lost_points = counted.replays[-1].result.status != "ok"
-    unjudged = [other for other in field.unsure if has_lost_points and not other.replays]
-    for contender in (field.newest, *field.rivals, *unjudged):
-        result = contender.replays[-1].result if contender.replays else None
+    unjudged = [other for other in work.possibly_newer if has_lost_points and not other.replays]
+    for attempt in (work.newest, *work.alternatives, *unjudged):
+        result = attempt.replays[-1].result if attempt.replays else None
         if result is None or (result.score is not None and not _is_current(result, checks)):
             text = (
                 "graded in an earlier run, with another version of the exercise or other options: "
                 "grade this submission again"
-                if contender is counted
+                if attempt is counted
                 else "another upload may count, and today's checks have not judged it: grade again"
             )
             return [ReviewReason(ReasonKind.OUTDATED, text, conditions=checks.conditions)]
@@ -204,54 +246,59 @@ def _is_current(result: Result, checks: Checks) -> bool:
     return checks.conditions in ("", result.conditions) and version == result.version
 
 
-def _note_choice(row: Grade, counted: Contender, field: Field) -> None:
-    if counted.late.days != field.newest.late.days:
-        row.notes.append("your earlier upload counts, because the later one would not get more")
-
-
-def _apply_decisions(row: Grade, decided: Standing) -> None:
+def _with_decisions(row: Grade, decided: Standing) -> Grade:
     """Enter the instructor's points, or else tell the student how the checks' have changed."""
-    row.comment, given = decided.comment, decided.given
+    given, notes = decided.given, row.notes
     change = row.changes[-1] if row.changes and row.score is not None else None
     if given or (change and change.cause == CORRECTED):
-        row.notes = [note for note in row.notes if note != row.correction]
+        notes = [note for note in notes if note != row.correction]
     if given is None:
         if change:
             old, new = format_points(change.old), format_points(change.new)
-            row.notes.append(f"graded again: {old} points before, and {new} now; {change.cause}")
-        return
+            notes = [*notes, f"graded again: {old} points before, and {new} now; {change.cause}"]
+        return replace(row, comment=decided.comment, notes=notes)
     before = row.reason if row.score is None else f"the checks gave {format_points(row.score)}"
     # Answers that came after the decision are marked as usual.
     is_for_this_work = decided.points_for(row.basis.work) is not None
-    row.is_zeroed = given.points == 0 and row.score is None and is_for_this_work
-    row.is_set_by_hand = given.action is Action.POINTS
-    row.status, row.score, row.reason = MARKED, given.points, f"the mark was set by hand; {before}"
+    return replace(
+        row,
+        status=MARKED,
+        score=given.points,
+        reason=f"the mark was set by hand; {before}",
+        comment=decided.comment,
+        notes=notes,
+        is_set_by_hand=given.action is Action.POINTS,
+        is_zeroed=given.points == 0 and row.score is None and is_for_this_work,
+    )
 
 
-def _add_written_answers(row: Grade, record: Record) -> None:
-    row.written = [
+def _with_written_answers(row: Grade, record: Record) -> Grade:
+    written = [
         replace(answer, score=0.0) if row.is_zeroed else with_mark(answer, record, row.names)
         for answer in row.written
     ]
-    row.max = round(row.max + sum(answer.points for answer in row.written), 6)
-    if row.score is not None:
-        row.score = round(row.score + row.written_score, 6)
-    if row.unmarked and row.status in ("ok", "partial", "blank"):
-        row.status = "unmarked"
-
-
-def _apply_terms(row: Grade, late: Lateness, terms: Terms, floor: float) -> None:
-    """Apply the policy, and keep the earned mark and each adjustment beside the score."""
-    score = row.score or 0
-    deducted = min(penalty(late, terms.late, score, row.max), round(max(score - floor, 0), 6))
-    row.review += late_reasons(late, terms.late, row.origin.platform, deducted)
+    maximum = round(row.max + sum(answer.points for answer in written), 6)
+    row = replace(row, written=written, max=maximum)
     if row.score is None:
-        return
+        return row
+    is_provisional = row.unmarked and row.status in ("ok", "partial", "blank")
+    status = "unmarked" if is_provisional else row.status
+    return replace(row, status=status, score=round(row.score + row.written_score, 6))
+
+
+def _with_policy(row: Grade, late: Lateness, terms: Terms, floor: float) -> Grade:
+    """Apply the policy, and keep the earned mark and each adjustment beside the score."""
+    earned = row.score or 0
+    deducted = min(penalty(late, terms.late, earned, row.max), round(max(earned - floor, 0), 6))
+    row = _with_reasons(row, *late_reasons(late, terms.late, row.origin.platform, deducted))
+    adjustments = {}
     if terms.late and late.days and terms.late.deducted_by != "platform":
         beyond = " beyond the extension" if terms.extension else ""
         days = f"{late.days} {'days' if late.days > 1 else 'day'}"
-        row.adjustments[f"{days} late{beyond}"] = -deducted or 0.0  # never -0.0
+        adjustments[f"{days} late{beyond}"] = -deducted or 0.0  # never -0.0
     if terms.bonus:
-        row.adjustments["bonus"] = terms.bonus
-    if row.adjustments:
-        row.earned, row.score = row.score, round(row.score + sum(row.adjustments.values()), 6)
+        adjustments["bonus"] = terms.bonus
+    if row.score is None or not adjustments:
+        return row
+    score = round(row.score + sum(adjustments.values()), 6)
+    return replace(row, score=score, earned=row.score, adjustments=adjustments)

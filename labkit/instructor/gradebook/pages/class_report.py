@@ -43,7 +43,7 @@ class _CheckStatistics:
         return 1 - statistics.fmean(self.shares)
 
 
-@dataclass
+@dataclass(kw_only=True)
 class _ExerciseSection:
     """What the report says about one exercise. `waiting` counts the scores that are not final."""
 
@@ -78,7 +78,7 @@ def _section(exercise: GradedExercise, *, is_anonymous: bool) -> _ExerciseSectio
     scores = [row.final_score for row in grades if row.final_score is not None]
     counts = Counter(row.status for row in grades)
     section = _ExerciseSection(
-        exercise.title,
+        title=exercise.title,
         statuses=", ".join(f"{count} {status}" for status, count in counts.most_common()),
         waiting=sum(row.score is not None for row in grades) - len(scores),
         hardest=_hardest_checks(grades),  # known before the written answers are marked

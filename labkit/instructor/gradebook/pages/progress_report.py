@@ -33,7 +33,7 @@ class StudentRow(NamedTuple):
     finished_parts: str
 
 
-@dataclass
+@dataclass(kw_only=True)
 class ClassProgress:
     """What `templates/progress.html` shows. A chart is an HTML image, or "" if it has no bars."""
 

@@ -37,7 +37,7 @@ class _Level:
     checks: list[GradedCheck]
 
 
-@dataclass
+@dataclass(kw_only=True)
 class _Case:
     """A row on the page. `report` and `notebook` are paths relative to the page."""
 
@@ -107,7 +107,7 @@ def _case(row: Grade, out: Path, record: Record) -> _Case:
     notebook = f"notebooks/{row.notebook}"
     separator = ["--"] if row.student.startswith("-") else []
     return _Case(
-        row,
+        row=row,
         key=case_key(row),
         adjustments=describe_adjustments(row),
         report=f"reports/{slug(row.student)}.html",

@@ -7,10 +7,13 @@ from __future__ import annotations
 
 import hashlib
 import json
+from collections.abc import Sequence
 from dataclasses import asdict
 from pathlib import Path
+from typing import TypedDict
 
 from labkit.base.files.stored_file import replace_file
+from labkit.base.types import JsonDict
 from labkit.grading.reports.result import private_folder
 from labkit.grading.review_reason import ReviewReason
 from labkit.grading.submissions.attempts import Submission
@@ -20,6 +23,21 @@ from labkit.grading.submissions.variants import encode_variants, parse_variants
 from labkit.instructor.gradebook.record.facts import Upload
 from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.notebook_file import Attachment, Notebook, parse_notebook
+
+
+class _StoredSubmission(TypedDict):
+    """A submission as it is stored. `data` and each of the `files` name a stored file."""
+
+    label: str
+    data: str
+    has_notebook: bool
+    unreadable: str
+    notes: Sequence[str]
+    doubts: list[JsonDict]
+    files: list[tuple[str, str, bool]]
+    discarded: Sequence[str]
+    receipt: JsonDict | None
+    variants: JsonDict
 
 
 class Contents:
@@ -47,18 +65,18 @@ class Contents:
     def put_submission(self, submission: Submission) -> str:
         """Store what `submission` needs to be graded again, and return its name."""
         receipt = submission.receipt and asdict(submission.receipt)
-        fields = {
-            "label": submission.label,
-            "data": self.put(submission.data),
-            "has_notebook": submission.notebook is not None,
-            "unreadable": submission.unreadable,
-            "notes": submission.notes,
-            "doubts": [doubt.to_json() for doubt in submission.doubts],
-            "files": [(f.path, self.put(f.data), f.is_executable) for f in submission.attachments],
-            "discarded": submission.discarded,
-            "receipt": receipt and receipt | receipt.pop("judged_by"),
-            "variants": encode_variants(submission.variants),
-        }
+        fields = _StoredSubmission(
+            label=submission.label,
+            data=self.put(submission.data),
+            has_notebook=submission.notebook is not None,
+            unreadable=submission.unreadable,
+            notes=submission.notes,
+            doubts=[doubt.to_json() for doubt in submission.doubts],
+            files=[(f.path, self.put(f.data), f.is_executable) for f in submission.attachments],
+            discarded=submission.discarded,
+            receipt=receipt and receipt | receipt.pop("judged_by"),
+            variants=encode_variants(submission.variants),
+        )
         return self.put(json.dumps(fields).encode())
 
     def submission(self, upload: Upload, exercise: Exercise) -> Submission | None:
@@ -66,7 +84,7 @@ class Contents:
         if not upload.content:
             return None
         try:
-            fields = json.loads(self.get(upload.content))
+            fields: _StoredSubmission = json.loads(self.get(upload.content))
             data = self.get(fields["data"])
             files = [Attachment(path, self.get(name), mode) for path, name, mode in fields["files"]]
         except FileNotFoundError:

@@ -21,7 +21,7 @@ class Fact:
     at: str = field(default="", compare=False)
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Checks(Fact):
     """The exercise and the options with which the class is graded from now on."""
 
@@ -37,7 +37,7 @@ class Checks(Fact):
     solution_code: list[str] = field(default_factory=list)
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Deadline(Fact):
     """The last second that is on time, as the course's clocks show it, or "" for no deadline."""
 
@@ -49,7 +49,7 @@ class Deadline(Fact):
     """Whether it came from course.toml, so that it follows a change there."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Upload(Fact):
     """What a student or group handed in, as one download had it."""
 
@@ -71,7 +71,7 @@ class Upload(Fact):
     """The name of the progress file that came with it."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Replay(Fact):
     """The result of a student's `work`. It names the checks that judged it."""
 
@@ -104,7 +104,7 @@ class Action(StrEnum):
     """Decide nothing."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Basis:
     """The facts that a decision was about."""
 
@@ -118,7 +118,7 @@ class Basis:
     """The `key` of each reason for review."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Decision(Fact):
     """The instructor's decision on a student or group. A `comment` of None keeps the last one."""
 
@@ -129,7 +129,7 @@ class Decision(Fact):
     basis: Basis = field(default_factory=Basis)
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class WrittenMark(Fact):
     """The mark of a student's written answer. It counts for the answer with this `digest`."""
 
@@ -148,7 +148,7 @@ class Reversal(Fact):
     of: int
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Status(Fact):
     """What Moodle's worksheet says about a student, who is named by their label in it."""
 

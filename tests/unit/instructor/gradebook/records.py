@@ -38,8 +38,16 @@ def save(book, *rows, work="files"):
         works = [*(upload.work for upload in known), work]
         origin = replace(getattr(row, "origin", Origin()), sequence=works.index(work) + 1)
         is_missing = row.status == "missing"
-        upload = Upload(row.student, work, origin, attempt=row.attempt, is_missing=is_missing)
-        replay = Replay(work, result, cause_of(result, book.record.replays(row.student, work)))
+        upload = Upload(
+            student=row.student,
+            work=work,
+            origin=origin,
+            attempt=row.attempt,
+            is_missing=is_missing,
+        )
+        replay = Replay(
+            work=work, result=result, cause=cause_of(result, book.record.replays(row.student, work))
+        )
         book.add(*([] if upload in known else [upload]), replay)
 
 

@@ -170,7 +170,7 @@ def test_a_deadline_makes_a_recorded_time_late():
         result(student=t, origin=Origin(submitted=f"2026-11-03 {t}:00")) for t in ("09:59", "10:01")
     ]
     book = Book(*results)
-    book.add(Deadline("2026-11-03 10:00:59"))
+    book.add(Deadline(due="2026-11-03 10:00:59"))
     assert [bool(row.review) for row in book.grades()] == [False, True]
 
 
@@ -232,7 +232,7 @@ def test_a_damaged_record_is_not_overwritten(directory):
 
 
 def test_an_unfinished_run_is_not_exported_and_marks_no_student_absent(directory):
-    directory.add(Upload("Gil Hart_3", "files", Origin("moodle", "3")))
+    directory.add(Upload(student="Gil Hart_3", work="files", origin=Origin("moodle", "3")))
     assert [row.student for row in directory.grades()] == ["Ada Quill_1", "Ada Quill_2"]
     with pytest.raises(Conflict, match="has not finished"):
         run("feedback", directory)

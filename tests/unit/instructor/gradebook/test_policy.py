@@ -27,7 +27,7 @@ def final(policy, late="", points=None, due="", submitted="", **changes):
     book = Book(result(student="ada", score=8.0, max=10.0, origin=origin, **changes))
     if points is not None:
         mark(book, "ada", points)
-    book.add(Deadline(due), Rules(policy))
+    book.add(Deadline(due=due), Rules(policy))
     return book.grades()[0]
 
 

@@ -54,7 +54,7 @@ def test_a_reason_gets_its_kind_when_it_is_read(tmp_path, text, kind):
 @pytest.mark.parametrize(
     ("fields", "changes"),
     [
-        ({"earlier_score": 4}, [MarkChange(4, 3, "labkit was upgraded from 0.8.0")]),
+        ({"earlier_score": 4}, [MarkChange(old=4, new=3, cause="labkit was upgraded from 0.8.0")]),
         ({"earlier_score": 3}, []),
         ({"earlier_score": None}, []),
         ({"earlier_score": 4, "score": None}, []),

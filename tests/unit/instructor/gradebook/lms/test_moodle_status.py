@@ -9,12 +9,12 @@ from labkit.instructor.gradebook.policy import LateRule, Terms
 from labkit.instructor.gradebook.record.facts import Deadline
 from tests.support.tables import table
 
-TERMS = Terms(LateRule(10), 0, None, 0)
+TERMS = Terms(late=LateRule(10), extension=0, days_late=None, bonus=0)
 DUE = "2026-11-03 23:59:59"
 
 
 def read(status, time="", due=""):
-    return lateness(Origin(late=delay_text([status])), time, Deadline(due), TERMS, None)
+    return lateness(Origin(late=delay_text([status])), time, Deadline(due=due), TERMS, None)
 
 
 @pytest.mark.parametrize(

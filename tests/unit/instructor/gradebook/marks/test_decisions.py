@@ -169,13 +169,16 @@ def test_marking_leaves_the_graders_results_unchanged():
 
 def test_a_submission_that_is_not_graded_yet_has_no_row():
     book = Book()
-    book.add(Upload("ada", "files"))
+    book.add(Upload(student="ada", work="files"))
     assert book.grades() == []
 
 
 def test_written_answers_are_added_to_a_mark_by_hand_and_the_policy_applies_to_both():
     answer = WrittenAnswer("why", "Why?", 5, "Because.")
     book = decided(case(written=[answer], late="2 hours late"), (2, None))
-    book.add(WrittenMark("ada", answer.id, answer.digest, 4), Rules("[late]\npercent_per_day = 10"))
+    book.add(
+        WrittenMark(student="ada", question=answer.id, digest=answer.digest, points=4),
+        Rules("[late]\npercent_per_day = 10"),
+    )
     [final] = book.grades()
     assert (final.earned, final.score, final.max) == (6, 5, 10)

@@ -11,7 +11,7 @@ from labkit.instructor.gradebook.record.facts import Action, Decision
 
 
 def comment(text):
-    return Decision("ada", Action.COMMENT, comment=text)
+    return Decision(student="ada", action=Action.COMMENT, comment=text)
 
 
 def comments(out):

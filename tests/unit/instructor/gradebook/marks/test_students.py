@@ -3,7 +3,7 @@
 from labkit.grading.review_reason import ReasonKind, has_reason
 from labkit.grading.submissions.origin import Origin
 from labkit.instructor.gradebook.exports.grade_sheet import fill_sheet
-from labkit.instructor.gradebook.marks.seats import Claim, assign
+from labkit.instructor.gradebook.marks.students import Uploader, assign
 from tests.unit.instructor.gradebook.records import Book, mark, save
 from tests.unit.instructor.gradebook.test_grade_sheets import (
     ADAS,
@@ -19,7 +19,7 @@ CLASS = roster("name,login\nAda Quill,aquill\n")
 
 def assigned(rows, sheet):
     """Return the name whose work counts for each label on the roster."""
-    return assign([Claim(row.student, row.origin) for row in rows], sheet)[0]
+    return assign([Uploader(row.student, row.origin) for row in rows], sheet)[0]
 
 
 def test_a_login_is_surer_than_a_name_and_the_other_submission_is_listed():

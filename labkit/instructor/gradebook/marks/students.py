@@ -13,38 +13,37 @@ from labkit.instructor.gradebook.lms.matching import Match, RosterIndex
 from labkit.instructor.gradebook.lms.roster import Person, Roster
 
 
-class Claim(NamedTuple):
+class Uploader(NamedTuple):
     """A name under which work came. Of two for one student, the higher `weight` counts."""
 
-    student: str
+    name: str
     origin: Origin
     weight: int = 0
 
 
-@dataclass(frozen=True)
-class Seat:
-    """A student's row. `source` is the name of their uploads, or "" if they have none."""
+@dataclass(frozen=True, kw_only=True)
+class Student:
+    """A student who gets a row. `uploader` is the name of their uploads, or "" for none."""
 
     label: str
-    source: str
+    uploader: str
     person: Person | None = None
     listed_as: str = ""
-    is_member: bool = False
-    """Whether `source` is a group."""
+    group: str = ""
+    """The `uploader`, if that is a group."""
     doubts: tuple[ReviewReason, ...] = ()
 
     @property
     def names(self) -> list[str]:
         """The names that facts about the student may have, the most personal last."""
-        group = self.source if self.is_member else ""
-        return list(dict.fromkeys(filter(None, (group, self.listed_as, self.label))))
+        return list(dict.fromkeys(filter(None, (self.group, self.listed_as, self.label))))
 
     def identity(self, origin: Origin) -> Origin:
         """Return the roster's identity of the student, with what only their upload knows."""
         if self.person is None:
             return origin
         listed = self.person.origin
-        if not self.is_member:
+        if not self.group:
             has_id = bool(listed.platform) or not origin.platform
             return replace(
                 origin,
@@ -68,54 +67,56 @@ class Seat:
         )
 
 
-def assign(claims: Sequence[Claim], roster: Roster) -> tuple[dict[str, str], dict[str, Match]]:
+def assign(
+    uploaders: Sequence[Uploader], roster: Roster
+) -> tuple[dict[str, str], dict[str, Match]]:
     """Return the name that counts for each label on the roster, and the match of each name.
 
     Of several names for one student the surest counts. If two are equally sure, neither does.
     """
     index = RosterIndex(roster)
-    matches = {claim.student: index.match(claim.student, claim.origin) for claim in claims}
-    claimants: dict[str, list[tuple[int, int, str]]] = defaultdict(list)
-    for student, _, weight in claims:
-        for person in matches[student].owners:
-            claimants[person.label].append((weight, matches[student].rank, student))
+    matches = {name: index.match(name, origin) for name, origin, _ in uploaders}
+    names_by_label: dict[str, list[tuple[int, int, str]]] = defaultdict(list)
+    for name, _, weight in uploaders:
+        for person in matches[name].owners:
+            names_by_label[person.label].append((weight, matches[name].rank, name))
     assigned = {}
-    for label, ranked in claimants.items():
+    for label, ranked in names_by_label.items():
         best, *rest = sorted(ranked, reverse=True)
         if not rest or rest[0][:2] < best[:2]:
             assigned[label] = best[2]
     return assigned, matches
 
 
-def seats(claims: Sequence[Claim], roster: Roster | None) -> Iterator[Seat]:
-    """Yield a seat for each student on the roster, and for each other name that has uploads."""
+def list_students(uploaders: Sequence[Uploader], roster: Roster | None) -> Iterator[Student]:
+    """Yield each student on the roster, and one for each other name that has uploads."""
     if roster is None:
-        yield from (Seat(claim.student, claim.student) for claim in claims)
+        yield from (Student(label=name, uploader=name) for name, _, _ in uploaders)
         return
-    assigned, matches = assign(claims, roster)
-    candidates: dict[str, list[str]] = defaultdict(list)
+    assigned, matches = assign(uploaders, roster)
+    possible_names: dict[str, list[str]] = defaultdict(list)
     counted = set(assigned.values())
-    for student, match in sorted(matches.items()):
+    for name, match in sorted(matches.items()):
         for person in match.people:
-            candidates[person.label].append(student)
-        if student not in counted:
+            possible_names[person.label].append(name)
+        if name not in counted:
             people = [person.label for person in match.people[:5]]
             text = f"not assigned on the roster: it may be the work of {', '.join(people)}"
             reason = ReviewReason(
                 ReasonKind.ROSTER, text if people else "not on the roster", people=people
             )
-            yield Seat(student, student, doubts=(reason,))
+            yield Student(label=name, uploader=name, doubts=(reason,))
     for person in roster.people:
-        source, is_taken = assigned.get(person.label, ""), person.label in matches
-        is_member = bool(source) and matches[source].is_group
+        uploader, is_taken = assigned.get(person.label, ""), person.label in matches
+        group = uploader if uploader and matches[uploader].is_group else ""
         label = f"{person.label} (roster)" if is_taken else person.label
-        others = [student for student in candidates[person.label] if student != source]
+        others = [name for name in possible_names[person.label] if name != uploader]
         text = f"may be this student's, not counted: {', '.join(others)}"
-        yield Seat(
-            source if source and not is_member else label,
-            source,
-            person,
+        yield Student(
+            label=uploader if uploader and not group else label,
+            uploader=uploader,
+            person=person,
             listed_as="" if is_taken else person.label,
-            is_member=is_member,
+            group=group,
             doubts=(ReviewReason(ReasonKind.ROSTER, text, others=others),) if others else (),
         )
