@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterator
 
 from labkit.base.output.sanitize import for_terminal
-from labkit.client.diagnosis.load_results import as_shown, title_of
+from labkit.client.diagnosis.load_results import title_of
 from labkit.client.diagnosis.lost_writes import (
     explanation_of,
     heading_of,
@@ -24,7 +24,6 @@ _NOTABLE_STALL_S = 1.0
 
 def show_result(load: LoadSummary, surface: Surface, *, as_json: bool) -> None:
     """Show the summary of a run that has ended."""
-    load = as_shown(load)
     if as_json:
         surface.out(f"{json.dumps(load, indent=2)}\n")
     elif "disturbances" in load:
@@ -35,7 +34,7 @@ def show_result(load: LoadSummary, surface: Surface, *, as_json: bool) -> None:
 
 def show_causes(load: LoadSummary, surface: Surface) -> None:
     """Show the known causes of a run that ended before it had a result."""
-    for cause in as_shown(load)["causes"]:
+    for cause in load["causes"]:
         if cause["cause"] != "unknown":
             surface.err(_explanation(f"{cause['failed']} failed", cause))
 
@@ -48,7 +47,7 @@ def _show_load(load: LoadSummary, surface: Surface) -> None:
         load["service"], str(load["answered"]), str(load["failed"]), f"{load['p50_ms']:.0f} ms",
         f"{load['p99_ms']:.0f} ms", failures,
     )  # fmt: skip
-    surface.table(Table.aligned(columns, [row], [load]))
+    surface.table(Table.aligned(columns, [row], [dict(load)]))
     if not surface.keep:
         for cause in load.get("causes", ()):
             surface.err(_explanation(f"{cause['failed']} failed", cause))
@@ -75,7 +74,7 @@ def _show_disturbances(load: LoadSummary, surface: Surface) -> None:
     if "writes" in load:
         columns += ("WRITES",)
         rows = [(*row, _writes_cell(result)) for row, result in zip(rows, results, strict=True)]
-    surface.table(Table.aligned(columns, rows, results))
+    surface.table(Table.aligned(columns, rows, list(map(dict, results))))
     if surface.keep:
         return
     occurrences = [(title_of(item, load), cause) for item in results for cause in item["causes"]]

@@ -8,10 +8,10 @@ from typing import Protocol
 
 from labkit.base.errors import Conflict, LabkitError, NotFound
 from labkit.base.kubeapi.conditions import conditions_of
-from labkit.base.kubeapi.crash_loop import is_crash_looping
 from labkit.base.kubeapi.gateway_api import GATEWAYS, HTTP_ROUTES, INSTALL_HINT
 from labkit.base.kubeapi.label_selector import matches
 from labkit.base.kubeapi.metadata import is_owned_by, labels_of, owners_of
+from labkit.base.kubeapi.pod_containers import PodContainer, containers_of
 from labkit.base.kubeapi.pods import has_ended, is_ready_for_traffic
 from labkit.base.types import JsonDict
 from labkit.load.exchange import Target
@@ -178,15 +178,15 @@ class KubeSubject(LoadSubject):
     def _replica_of(self, workload: str, pod: JsonDict) -> Replica:
         metadata, spec, status = pod["metadata"], pod["spec"], pod.get("status") or {}
         server, port = self._server_of(workload, pod)
-        statuses = {entry["name"]: entry for entry in status.get("containerStatuses") or ()}
-        container = statuses.get(server["name"], {})
-        state = container.get("state") or {}
+        unreported = PodContainer(role="container", spec=server, status={}, must_run=True)
+        reported = {container.name: container for container in containers_of(pod)}
+        container = reported.get(server["name"], unreported)
         is_stopping = "deletionTimestamp" in metadata
-        crashes, ending = container.get("restartCount", 0), state.get("terminated")
+        crashes, ending = container.restarts, container.termination
         if not is_stopping:
-            is_backing_off = state.get("waiting", {}).get("reason") == "CrashLoopBackOff"
+            is_backing_off = container.waiting_reason == "CrashLoopBackOff"
             crashes += bool(ending or is_backing_off)  # restartCount rises only at the restart
-            ending = ending or (container.get("lastState") or {}).get("terminated")
+            ending = container.last_termination
         image = spec["containers"][0]["image"]
         labels = labels_of(pod)
         revision = labels.get("pod-template-hash") or labels.get("controller-revision-hash", "")
@@ -203,8 +203,8 @@ class KubeSubject(LoadSubject):
             exit_code=ending["exitCode"] if ending else None,
             grace_s=metadata.get("deletionGracePeriodSeconds") or grace_s,
             port=port,
-            container=container.get("containerID", "").rpartition("/")[2],
-            is_backing_off=is_crash_looping(container) and not is_stopping,
+            container=container.status.get("containerID", "").rpartition("/")[2],
+            is_backing_off=container.is_crash_looping and not is_stopping,
             mounts=_mounts_of(pod, server),
         )
 

@@ -7,6 +7,7 @@ from collections import defaultdict
 from shlex import quote
 from typing import Any, Protocol
 
+from labkit.base.dockerapi.task_states import is_serving, slot_of
 from labkit.base.errors import Conflict
 from labkit.base.types import JsonDict
 from labkit.load.exchange import Target
@@ -93,11 +94,11 @@ class ServiceSubject(LoadSubject):
                 spec["ContainerSpec"]["Image"], spec
             )
         return Replica(
-            name=f"{service}.{task.get('Slot') or task.get('NodeID')}.{task['ID'][:12]}",
+            name=f"{service}.{slot_of(task)}.{task['ID'][:12]}",
             node=self._hostnames[task.get("NodeID", "")],
             address=address,
             version=self._task_versions.get(task["ID"], ""),
-            is_ready=status["State"] == task["DesiredState"] == "running",
+            is_ready=is_serving(task),
             is_stopping=not is_wanted and not has_crashed,
             is_gone=has_ended or not (is_wanted or task.get("NodeID")),
             crashes=int(has_crashed),

@@ -4,76 +4,109 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
+from copy import deepcopy
+from enum import auto
+from typing import TypeVar
 
 from labkit.base.errors import LabkitError
-from labkit.base.types import Json, JsonDict
 from labkit.client import LabClient
-from labkit.client.diagnosis.findings import Finding, Section, ago, note
-from labkit.client.diagnosis.practice import is_diagnosis_withheld
+from labkit.client.diagnosis.findings import Finding, Kind, Section, Subject, ago
+from labkit.client.diagnosis.lost_writes import explanation_of, write_losses
+from labkit.client.selection import Selection
 from labkit.client.targets.views import load_source
+from labkit.load.results import DisturbanceResult, LoadSummary
+from labkit.records.help_policy import Help, HelpPolicy
 
 _TIMEOUT_S = 10.0
+_Load = TypeVar("_Load", bound=LoadSummary)
 
 
-def as_shown(load: JsonDict) -> JsonDict:
+class LoadKind(Kind):
+    """What the last load test has shown. Why it lost a request is a `load.causes.Kind`."""
+
+    REQUESTS_LOST = auto()
+    WRITES_LOST = auto()
+    DISTURBANCE_PROBLEM = auto()
+    LOAD_PASSED = auto()
+
+
+def as_shown(load: _Load, policy: HelpPolicy) -> _Load:
     """Return a run's result, without its causes while finding them is the learner's task."""
-    has_causes = load.get("causes") or load.get("writes", {}).get("causes")
-    if not has_causes or not is_diagnosis_withheld():
+    has_causes = load.get("causes") or write_losses(load)
+    if not has_causes or policy.allows(Help.DIAGNOSIS):
         return load
-    shown = {**_without_causes(load), "causes_withheld": True}
-    if "disturbances" in load:
-        shown["disturbances"] = [_without_causes(result) for result in load["disturbances"]]
+    shown = deepcopy(load)
+    results: list[LoadSummary | DisturbanceResult] = [shown, *shown.get("disturbances", [])]
+    for result in results:
+        result["causes"] = []
+        if writes := result.get("writes"):
+            writes["causes"] = []
+    shown["causes_withheld"] = True
     return shown
 
 
-def _without_causes(result: JsonDict) -> JsonDict:
-    writes = {"writes": _without_causes(result["writes"])} if "writes" in result else {}
-    return {**result, **writes, "causes": []}
-
-
-def title_of(result: Json, load: Json) -> str:
+def title_of(result: DisturbanceResult, load: LoadSummary) -> str:
     """Return a disturbance's name, with its workload unless that is the one with the requests."""
     workload = result.get("workload", load["service"])
-    return str(result["name"] if workload == load["service"] else f"{result['name']} {workload}")
+    return result["name"] if workload == load["service"] else f"{result['name']} {workload}"
+
+
+def with_load_notes(
+    examine: Callable[[], Section],
+    selection: Selection,
+    subject: Subject,
+    uid: str,
+    generation: int,
+) -> Section:
+    """Return a workload's section, with notes on the last load that was sent to it."""
+    section, service = examine(), f"{subject.kind.lower()}/{subject.name}"
+    with suppress(LabkitError), closing(LabClient(selection, timeout_s=_TIMEOUT_S)) as lab:
+        loads: list[LoadSummary] = load_source(service, lambda: lab).client.json("GET", "/v1/loads")
+        own = [load for load in loads if load.get("uid") == uid and not load["running"]]
+        if own:
+            section.findings += load_notes(subject, as_shown(own[-1], selection.help), generation)
+    return section
 
 
 def with_last_load(
     examine: Callable[[], Section], service: str, uid: str, generation: int
 ) -> Section:
-    """Return a workload's section, with notes on the last load that was sent to it."""
-    section = examine()
-    with suppress(LabkitError), closing(LabClient(timeout_s=_TIMEOUT_S)) as lab:
-        loads = load_source(service, lambda: lab).client.json("GET", "/v1/loads")
-        own = [load for load in loads if load.get("uid") == uid and not load["running"]]
-        if own:
-            section.findings += load_notes(as_shown(own[-1]), generation)
-    return section
+    subject = Subject(*service.split("/", 1))  # AMBIENT
+    return with_load_notes(examine, Selection.from_environment(), subject, uid, generation)
 
 
-def load_notes(load: Json, generation: int) -> Iterator[Finding]:
+def load_notes(subject: Subject, load: LoadSummary, generation: int) -> Iterator[Finding]:
     """Yield a note for each avoidable loss. None is a fault: the workload may be healthy now."""
     when = f"in the load test {ago(load['ended_at'])}"
     if load["generation"] != generation:
         when += ", before the latest change"
-    command = f"labkit view rollout {load['id']}"
+    for kind, text in (*_losses(load, when), *_outcomes(load, when)):
+        yield subject.note(kind, text, f"labkit view rollout {load['id']}")
+
+
+def _losses(load: LoadSummary, when: str) -> Iterator[tuple[LoadKind, str]]:
+    """Yield a sentence for each avoidable cause, from the last time that it struck."""
     results = load.get("disturbances", ())
     causes = (
         [cause for result in results for cause in result["causes"]] if results else load["causes"]
     )
     avoidable = {cause["cause"]: cause for cause in causes if not cause["unavoidable"]}
     for cause in avoidable.values():
-        text = f"requests were lost {when}. {cause['sentence']} {cause['remedy']}"
-        yield note(text.rstrip(". "), command)
-    for cause in {
-        item["cause"]: item for item in load.get("writes", {}).get("causes", ())
-    }.values():
-        text = f"acknowledged writes were missing {when}. {cause['sentence']} {cause['remedy']}"
-        yield note(text.rstrip(". "), command)
+        text = f"requests were lost {when}. {explanation_of(cause)}"
+        yield LoadKind.REQUESTS_LOST, text.rstrip(".")
+    for loss in {loss["cause"]: loss for loss in write_losses(load)}.values():
+        text = f"acknowledged writes were missing {when}. {explanation_of(loss)}"
+        yield LoadKind.WRITES_LOST, text.rstrip(".")
+
+
+def _outcomes(load: LoadSummary, when: str) -> Iterator[tuple[LoadKind, str]]:
+    results = load.get("disturbances", ())
     for result in results:
         if result["problem"]:
-            yield note(f"{title_of(result, load)} {when}: {result['problem']}", command)
+            text = f"{title_of(result, load)} {when}: {result['problem']}"
+            yield LoadKind.DISTURBANCE_PROBLEM, text
     if load.get("verdict") == "passed":
         names = ", ".join(title_of(result, load) for result in results if not result["skipped"])
         request = f"{load.get('method', 'GET')} {load.get('path')}"
-        tested = f"{request} during {names}" if "path" in load else names
-        yield note(f"there was no avoidable loss {when} ({tested})", command)
+        tested = f"{request} during {names}" if load.get("path") else names
+        yield LoadKind.LOAD_PASSED, f"there was no avoidable loss {when} ({tested})"

@@ -7,6 +7,11 @@ from typing import Final
 from labkit.load.results import ExplainedCause, LoadSummary, WriteCounts, WriteLoss, WriteTotals
 
 
+def write_losses(load: LoadSummary) -> list[WriteLoss]:
+    """Return a run's lost writes by cause. Without --read, there are none."""
+    return load["writes"]["causes"] if "writes" in load else []
+
+
 def missing_counts(writes: WriteCounts) -> list[str]:
     """Return a text such as "3 lost" for each state of writes that were not found."""
     states: Final = ("lost", "inconsistent", "unread")
@@ -31,9 +36,9 @@ def totals_of(writes: WriteTotals) -> str:
     return text
 
 
-def count_of(cause: WriteLoss) -> str:
+def count_of(count: int, state: str) -> str:
     """Return such a text as "12 writes lost"."""
-    return f"{cause['count']} write{'s' * (cause['count'] != 1)} {cause['state']}"
+    return f"{count} write{'s' * (count != 1)} {state}"
 
 
 def times_of(cause: WriteLoss, load: LoadSummary) -> str:
@@ -41,13 +46,14 @@ def times_of(cause: WriteLoss, load: LoadSummary) -> str:
     began = load["started_at"]
     first, last = cause["spans"][0][0] - began, cause["spans"][-1][1] - began
     period = f"at {first:.1f} s" if last - first < 0.1 else f"from {first:.1f} s to {last:.1f} s"
-    event = f" At {cause['event_at'] - began:.1f} s, {cause['event']}." if cause["event"] else ""
-    return f"Written {period}.{event}"
+    if cause["event_at"] is None:
+        return f"Written {period}."
+    return f"Written {period}. At {cause['event_at'] - began:.1f} s, {cause['event']}."
 
 
 def heading_of(cause: WriteLoss, load: LoadSummary) -> str:
     """Return how many writes a cause has cost, and when."""
-    return f"{count_of(cause)} ({cause['label']}). {times_of(cause, load)}"
+    return f"{count_of(cause['count'], cause['state'])} ({cause['label']}). {times_of(cause, load)}"
 
 
 def explanation_of(cause: ExplainedCause) -> str:

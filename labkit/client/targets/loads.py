@@ -10,7 +10,7 @@ import contextlib
 import hashlib
 import json
 import threading
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import replace
 from functools import cache
 from typing import Any, TypeVar
@@ -18,7 +18,6 @@ from urllib.parse import urlsplit
 
 from labkit.base.errors import Conflict, NotFound
 from labkit.base.files.stored_file import locked, replace_file
-from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.client import Client
 from labkit.client.errors import ApiError
@@ -31,6 +30,7 @@ from labkit.load.exchange import Target
 from labkit.load.kube_subject import KubeSubject
 from labkit.load.names import parse_name
 from labkit.load.options import LoadOptions
+from labkit.load.results import LoadProgress, LoadSummary, LoadTimeline
 from labkit.load.run import LOADS_MAX, Load, start_load
 from labkit.load.subject import LoadSubject
 from labkit.load.swarm_subject import ServiceSubject
@@ -129,7 +129,7 @@ class _LoadRuns:
         self._client = client = target.client
         address = client.address if isinstance(client, Client) else client.context.server
         key = hashlib.sha256(address.encode()).hexdigest()[:16]
-        self._file = LabPaths.from_environment().home / f"loads-{key}.json"
+        self._file = client.selection.paths.home / f"loads-{key}.json"
         self._running: dict[str, Load] = {}
 
     async def _find_subject(self, options: LoadOptions) -> tuple[LoadSubject, None]:
@@ -144,18 +144,18 @@ class _LoadRuns:
         project = await find_project(engine, named.name, options.project)
         return ComposeSubject(engine, project, named.name, engine.host, engine.host), None
 
-    def start(self, body: Query) -> JsonDict:
-        load = _run(start_load(dict(body), self._find_subject))
+    def start(self, body: Query) -> LoadSummary:
+        load = _run(start_load(body, self._find_subject))
         self._running[load.id] = load
         return load.summary()
 
-    def progress(self, query: Query) -> JsonDict:
+    def progress(self, query: Query) -> LoadProgress:
         return _call_in_loop(self._running[query["id"]].progress)
 
-    def mark(self, body: Query) -> JsonDict:
-        return _call_in_loop(self._running[body["id"]].mark, dict(body))
+    def mark(self, body: Query) -> Mapping[str, object]:
+        return _call_in_loop(self._running[body["id"]].mark, body)
 
-    def stop(self, query: Query) -> JsonDict:
+    def stop(self, query: Query) -> LoadSummary:
         load = self._running.pop(query["id"])
         _run(load.stop())
         with locked(self._file):
@@ -163,12 +163,12 @@ class _LoadRuns:
             replace_file(self._file, json.dumps(timelines))
         return load.summary()
 
-    def stored(self, _query: Query) -> list[JsonDict]:
+    def stored(self, _query: Query) -> list[LoadTimeline]:
         with contextlib.suppress(FileNotFoundError, ValueError):
             return list(json.loads(self._file.read_bytes()))
         return []
 
-    def show(self, query: Query) -> JsonDict:
+    def show(self, query: Query) -> LoadTimeline:
         if load := self._running.get(query["id"]):
             return load.timeline()
         for timeline in self.stored({}):

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
+from typing import cast
 
 from labkit.base.errors import Conflict
-from labkit.base.types import JsonDict
 from labkit.client import LabClient
 from labkit.load.names import parse_name
+from labkit.load.results import LoadProgress, LoadTimeline, Untested, WriteSummary
 
 _POLL_S = 0.2
 _SAMPLE_S = 1.5
@@ -34,17 +35,17 @@ class RunningLoad:
         self.source, self.report = source, report
         self.path = f"/v1/loads/{identifier}"
 
-    def mark(self, event: str, **fields: object) -> JsonDict:
+    def mark(self, event: str, **fields: object) -> None:
         """Record an event, as `Load.mark` describes."""
-        return dict(self.source.json("POST", f"{self.path}/marks", {"event": event, **fields}))
+        self.source.json("POST", f"{self.path}/marks", {"event": event, **fields})
 
-    def summary(self) -> JsonDict:
+    def summary(self) -> LoadTimeline:
         """Return `Load.timeline`."""
-        return dict(self.source.json("GET", self.path))
+        return cast(LoadTimeline, self.source.json("GET", self.path))
 
-    def progress(self) -> JsonDict:
+    def progress(self) -> LoadProgress:
         """Return `Load.progress`."""
-        return dict(self.source.json("GET", f"{self.path}/progress"))
+        return cast(LoadProgress, self.source.json("GET", f"{self.path}/progress"))
 
     def wait_for_requests(self) -> None:
         """Wait until requests are being sent, so that the run covers what happens next."""
@@ -52,7 +53,7 @@ class RunningLoad:
         while not self.progress()["sending"] and time.monotonic() < deadline:
             time.sleep(_POLL_S / 4)
 
-    def wait_for_success(self, timeout_s: float) -> JsonDict | None:
+    def wait_for_success(self, timeout_s: float) -> Untested | None:
         """Wait for a response below 400. Return `Untested` as soon as none is to be expected."""
         started, has_warned = time.monotonic(), False
         while True:
@@ -63,7 +64,7 @@ class RunningLoad:
                 return None
             if untested and waited_s > _SAMPLE_S:
                 if not untested["may_be_starting"] or waited_s > timeout_s:
-                    return dict(untested)
+                    return untested
                 if not has_warned:
                     self.report(f"  waiting up to {timeout_s:g} s: {untested['reason']}")
                     self.report(f"  unless it is still starting, {untested['hint']}")
@@ -80,7 +81,7 @@ class RunningLoad:
                 hint=untested["hint"],
             )
 
-    def read_back(self) -> JsonDict:
+    def read_back(self) -> WriteSummary:
         """Pause the requests until `resume`, and return the run's `writes` once all were read.
 
         Raises Conflict if not even one write can be read.
@@ -98,7 +99,7 @@ class RunningLoad:
                 f"cannot test {load['service']}: no write can be read back: {unreadable['reason']}",
                 hint=unreadable["hint"],
             )
-        return dict(load["writes"])
+        return load["writes"]
 
     def resume(self) -> None:
         """Send requests again after a read-back."""
@@ -110,7 +111,7 @@ class RunningLoad:
         started, last_reported = time.monotonic(), ""
         while True:
             progress, now = self.progress(), time.monotonic()
-            reason = str(progress["unsettled"])
+            reason = progress["unsettled"]
             limit_s = progress["timeout_s"] or timeout_s
             is_stuck = progress["unchanged_s"] > limit_s
             is_endless = now - started > max(limit_s, timeout_s * _TIMEOUTS_MAX)

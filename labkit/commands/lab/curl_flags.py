@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.types import JsonDict
+from labkit.load.options import LoadBody
 from labkit.load.request import BODY_MAX
 
 if TYPE_CHECKING:
@@ -14,9 +14,9 @@ if TYPE_CHECKING:
     from labkit.commands.surface import Surface
 
 
-def request_fields(flags: Flags, surface: Surface) -> JsonDict:
+def request_fields(flags: Flags, surface: Surface) -> LoadBody:
     """Return `method`, `data` and `headers`, as far as they were given. Raises InvalidParameter."""
-    fields: JsonDict = {"method": flags["request"]} if flags.given("request") else {}
+    fields = LoadBody(method=flags["request"]) if flags.given("request") else LoadBody()
     parts: list[str] = []
     headers: list[str] = []
     for value in flags["data"]:

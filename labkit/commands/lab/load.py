@@ -29,6 +29,7 @@ from labkit.load.request import Request
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
+    from labkit.client.selection import Selection
     from labkit.client.targets.running_load import RunningLoad
     from labkit.commands.grammar.flags import Flags
     from labkit.commands.surface import Surface
@@ -107,10 +108,12 @@ def run(
 
     `show_picture` draws the timeline of a run that has read its writes back.
     """
+    from labkit.client.diagnosis.load_results import as_shown
     from labkit.client.targets.running_load import RunningLoad
     from labkit.client.targets.views import load_source
 
-    test = _parse(list(words), surface, prog)
+    selection = lab.selection
+    test = _parse(list(words), selection, surface, prog)
     if test is None:
         return 0
     lab, _, note = load_source(test.body["service"], lambda: lab, is_sending=True)
@@ -122,12 +125,12 @@ def run(
     finally:
         load = lab.json("POST", f"{running.path}/stop")
         if load.get("disturbances") == []:  # it has lost requests without being disturbed
-            show_causes(load, surface)
+            show_causes(as_shown(load, selection.help), surface)
     if surface.keep:  # plot() needs the buckets
         load = running.summary()
-    show_result(load, surface, as_json=test.as_json)
+    show_result(as_shown(load, selection.help), surface, as_json=test.as_json)
     if show_picture and test.reads_back and not (surface.keep or test.as_json):
-        show_picture(running.summary())
+        show_picture(as_shown(running.summary(), selection.help))
     elif surface.interactive and not surface.keep:
         surface.hint(f"to see the results over time: `{prog} view rollout`")
     if test.disturbances:
@@ -137,7 +140,7 @@ def run(
     return code
 
 
-def _parse(words: list[str], surface: Surface, prog: str) -> _Test | None:
+def _parse(words: list[str], selection: Selection, surface: Surface, prog: str) -> _Test | None:
     """Return None if the line has only asked for help. Raises LabkitError."""
     from labkit.client.targets.disturbances.run import parse_disturbances
     from labkit.client.targets.running_load import subject_name
@@ -158,7 +161,7 @@ def _parse(words: list[str], surface: Surface, prog: str) -> _Test | None:
             "--disturb decides what happens, and for how long",
             hint="leave out --seconds and -- COMMAND",
         )
-    body = _body(flags, surface, described)
+    body = _body(flags, described, selection, surface)
     body["service"] = service
     if (command or disturbances) and not flags.given("seconds"):
         body["seconds"] = _SECONDS_OF_A_COMMAND
@@ -219,7 +222,7 @@ def _described(flags: Flags, operand: str, surface: Surface) -> tuple[str, LoadB
     return operand or application.entry, options
 
 
-def _body(flags: Flags, surface: Surface, described: LoadBody) -> LoadBody:
+def _body(flags: Flags, described: LoadBody, selection: Selection, surface: Surface) -> LoadBody:
     """Return the options for POST /v1/loads. Raises LabkitError."""
     from labkit.client.targets.selection import current_namespace, selected_engine
 
@@ -240,8 +243,8 @@ def _body(flags: Flags, surface: Surface, described: LoadBody) -> LoadBody:
     else:
         body["namespace"] = "default"
         with contextlib.suppress(CommandError):  # a Swarm service needs no valid kubeconfig
-            body["namespace"] = current_namespace()
-    return {**body, **described, "node": selected_engine().node}
+            body["namespace"] = current_namespace(selection)
+    return {**body, **described, "node": selected_engine(selection).node}
 
 
 def _prove_read(load: RunningLoad) -> None:

@@ -76,7 +76,7 @@ def grade_class(options: Options) -> int:
         )
     if options.jobs < 1:
         raise InvalidParameter("--jobs must be at least 1")
-    check_disks(out)
+    check_disks(out, options.lab)
     download = read_download(submissions_dir, exercise)
     roster = _read_roster(options.roster, download.submissions) if options.roster else None
     directory = GradeDirectory.for_grading(out)
@@ -192,7 +192,7 @@ def _self_check(grader: Grader, options: Options, count: int) -> bool:
     for text in self_check.problems:
         print(f"✘ {text}", file=sys.stderr)
     if self_check.problems:
-        check_disks(options.out)
+        check_disks(options.out, options.lab)
     grader.images = self_check.images
     if self_check.unmet:
         grader.unmet_needs = self_check.unmet

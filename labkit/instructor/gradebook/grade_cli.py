@@ -8,6 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from labkit.base.errors import LabkitError, SystemFailure
+from labkit.base.lab.paths import LabPaths
 from labkit.base.linux.available_memory import total_cores
 from labkit.commands.grammar.dispatch import (
     CommandLineError,
@@ -104,6 +105,7 @@ def read_options(argv: Sequence[str]) -> Options | None:
         )
     seed = flags["seed"]
     return Options(
+        lab=LabPaths.from_environment(),
         exercise=exercise,
         submissions=submissions,
         out=out,

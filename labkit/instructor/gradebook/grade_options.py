@@ -8,11 +8,15 @@ from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 
+from labkit.base.lab.paths import LabPaths
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Options:
     """The parsed options of `labkit grade`."""
 
+    lab: LabPaths
+    """The directories of the instructor's own lab."""
     exercise: Path
     submissions: Path
     out: Path

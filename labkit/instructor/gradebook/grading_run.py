@@ -34,9 +34,9 @@ INTERRUPTED = 130
 _TABLE_INTERVAL_S = 10.0
 
 
-def check_disks(out: Path) -> None:
+def check_disks(out: Path, lab: LabPaths) -> None:
     """Raise SystemFailure for a full disk, which would look like a notebook's own failure."""
-    require_free_space("grade", out, Path(tempfile.gettempdir()), LabPaths.from_environment().home)
+    require_free_space("grade", out, Path(tempfile.gettempdir()), lab.home)
 
 
 class GradingRun:
@@ -131,7 +131,8 @@ class GradingRun:
                 future.add_done_callback(finished.put)
             self._line.show(f"{self._done} of {total} graded")
             while tasks:
-                check_disks(self._options.out)  # not only at the end: a sandbox frees its space
+                # Not only at the end: a sandbox frees its space.
+                check_disks(self._options.out, self._options.lab)
                 if self._cancel.is_set():
                     pool.shutdown(wait=False, cancel_futures=True)
                 try:

@@ -8,16 +8,19 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
+from typing import cast
 
 from labkit.base.polling import wait_until
 from labkit.base.types import JsonDict
 from labkit.client.diagnosis.load_results import title_of
-from labkit.client.diagnosis.lost_writes import explanation_of, heading_of
+from labkit.client.diagnosis.lost_writes import explanation_of, heading_of, write_losses
 from labkit.client.targets.running_load import RunningLoad
 from labkit.lessons.checks.availability import REQUESTS, expect_no_failures
 from labkit.lessons.checks.checks import Verdict, expect
 from labkit.lessons.checks.state.commands import record_command, recording
 from labkit.lessons.checks.state.errors import CannotJudge
+from labkit.load.options import LoadBody
+from labkit.load.results import LoadSummary
 from labkit.practice.project.runner import TIMED_OUT, Unmet, tail
 from labkit.practice.project.trial import REQUEST_S, Trial
 
@@ -42,7 +45,7 @@ def measure(trial: Trial, service: str, namespace: str = "default") -> Iterator[
         started = time.monotonic()
         trial.request()
     rate = 1 / (time.monotonic() - started + _PAUSE_S)
-    body = {"service": service, "namespace": namespace, "rate": rate, "timeout": REQUEST_S}
+    body = LoadBody(service=service, namespace=namespace, rate=rate, timeout=REQUEST_S)
     if not trial.app.is_poll:
         body |= trial.app.load_options()
         body.pop("read", None)
@@ -94,7 +97,7 @@ def record_requests(trial: Trial, url: str) -> Iterator[list[tuple[int, str]]]:
             requests.append((int(second), result))
 
 
-def disturb(trial: Trial, arguments: Sequence[str]) -> JsonDict:
+def disturb(trial: Trial, arguments: Sequence[str]) -> LoadSummary:
     """Return the result of `labkit load ARGUMENTS`."""
     line = shlex.join(["load", *arguments])
     with recording():
@@ -104,23 +107,23 @@ def disturb(trial: Trial, arguments: Sequence[str]) -> JsonDict:
         raise CannotJudge("the disturbances took too long", hint="check again on a quieter machine")
     if not result.stdout:
         raise Unmet(tail(result.stderr, 3), "an application that works before it is disturbed")
-    return dict(json.loads(result.stdout))
+    return cast(LoadSummary, json.loads(result.stdout))
 
 
-def expect_passed(load: JsonDict) -> Verdict:
+def expect_passed(load: LoadSummary) -> Verdict:
     """Judge the result of `disturb`. A failure has the causes, and their remedies as its hint."""
     # An overloaded machine also delays probes and endpoints, so it can cause any other failure of
     # a request. It cannot lose a write.
     causes = {cause["cause"] for result in load["disturbances"] for cause in result["causes"]}
-    has_lost_writes = load.get("writes", {}).get("verdict") == "failed"
+    has_lost_writes = "writes" in load and load["writes"]["verdict"] == "failed"
     if load["verdict"] == "inconclusive" or ("machine" in causes and not has_lost_writes):
         problems = [result["problem"] for result in load["disturbances"] if result["problem"]]
         reason = next(iter(problems), "the machine was overloaded, or some reads failed")
         raise CannotJudge(f"the run was inconclusive: {reason}", hint="check again")
     lines, remedies = [], []
-    for cause in load.get("writes", {}).get("causes", ()):
-        lines.append(heading_of(cause, load))
-        remedies.append(explanation_of(cause))
+    for loss in write_losses(load):
+        lines.append(heading_of(loss, load))
+        remedies.append(explanation_of(loss))
     for result in (item for item in load["disturbances"] if item["verdict"] == "failed"):
         title = title_of(result, load)
         lines += [f"{title}: {result['problem']}"] if result["problem"] else []

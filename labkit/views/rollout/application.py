@@ -11,12 +11,18 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from labkit.client.diagnosis.load_results import title_of
-from labkit.client.diagnosis.lost_writes import count_of, explanation_of, times_of, totals_of
+from labkit.client.diagnosis.lost_writes import (
+    count_of,
+    explanation_of,
+    times_of,
+    totals_of,
+    write_losses,
+)
+from labkit.load.results import DisturbanceResult, LoadTimeline, WriteLoss
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import Drawing, fit, fit_name, text_on
 from labkit.views.rollout.chart import FAILED, REQUEST_COLOURS, Scale, draw_bars, draw_seconds
 
-_Load = Mapping[str, Any]
 _WIDTH, _MARGIN, _LEFT = 760, 18, 178
 _LANE, _CHART, _LINE = 24, 56, 17
 _COLUMNS = 108
@@ -31,7 +37,7 @@ _WRITE_COLOURS = {
 _VERDICT_COLOURS = {"failed": FAILED, "inconclusive": OKABE_ITO["orange"]}
 
 
-def draw_application(load: _Load, description: str) -> str:
+def draw_application(load: LoadTimeline, description: str) -> str:
     """Return the picture as an SVG document."""
     title = f"{load['service']} under load"
     drawing = Drawing(_WIDTH, title, description)
@@ -57,7 +63,7 @@ def draw_application(load: _Load, description: str) -> str:
     return drawing.document(_causes(drawing, load, y) + 8)
 
 
-def _headline(drawing: Drawing, load: _Load, y: float) -> None:
+def _headline(drawing: Drawing, load: LoadTimeline, y: float) -> None:
     if "writes" in load:
         writes = load["writes"]
         is_bad, text = writes["verdict"] == "failed", totals_of(writes).partition(". ")[0]
@@ -77,7 +83,7 @@ def _badge(drawing: Drawing, x: float, y: float, number: int, verdict: str) -> N
 
 
 def _disturbance_bands(
-    drawing: Drawing, results: Sequence[_Load], scale: Scale, top: int, bottom: int
+    drawing: Drawing, results: Sequence[DisturbanceResult], scale: Scale, top: int, bottom: int
 ) -> None:
     if results:
         drawing.text(_MARGIN, top - 14, "disturbances", size=12, classes="b")
@@ -93,9 +99,9 @@ def _disturbance_bands(
         free = x + 19
 
 
-def _lanes(drawing: Drawing, load: _Load, scale: Scale, top: int) -> None:
+def _lanes(drawing: Drawing, load: LoadTimeline, scale: Scale, top: int) -> None:
     """Draw how many replicas of each workload were ready, and a cross where writes were lost."""
-    causes = load.get("writes", {}).get("causes", ())
+    causes = write_losses(load)
     for index, (name, counts) in enumerate(load["ready"].items()):
         bottom = top + _LANE * (index + 1) - 6
         classes = "s" if name in load.get("left_alone", ()) else ""
@@ -113,14 +119,14 @@ def _lanes(drawing: Drawing, load: _Load, scale: Scale, top: int) -> None:
             fill = text_on(_READY) if ready == peak > 0 else ""
             drawing.text(_LEFT + 4, bottom - 3, f"{ready} ready", size=11, fill=fill)
         for cause in causes:
-            if cause["workload"] == name and cause["event"]:
+            if cause["workload"] == name and cause["event_at"] is not None:
                 cross = f"M{scale.x(cause['event_at']) - 5:g} {bottom - 13}l10 10m0 -10l-10 10"
                 for colour, width in (("var(--back)", 5), (FAILED, 2.5)):
                     drawing.raw(f'<path d="{cross}" stroke="{colour}" stroke-width="{width}"/>')
 
 
 def _chart_label(
-    drawing: Drawing, title: str, counts: _Load, colours: Mapping[str, str], top: float
+    drawing: Drawing, title: str, counts: Mapping[str, Any], colours: Mapping[str, str], top: float
 ) -> None:
     """Write a chart's title, and below it the legend with the totals."""
     y = top + 5
@@ -132,7 +138,7 @@ def _chart_label(
             drawing.text(_MARGIN + 15, y, f"{counts[key]} {key}", size=12)
 
 
-def _writes(drawing: Drawing, load: _Load, scale: Scale, top: int, bottom: int) -> None:
+def _writes(drawing: Drawing, load: LoadTimeline, scale: Scale, top: int, bottom: int) -> None:
     writes = load["writes"]
     _chart_label(drawing, "writes/s", writes, _WRITE_COLOURS, top)
     draw_bars(drawing, load["write_buckets"], _WRITE_COLOURS, scale, top, top + _CHART)
@@ -145,15 +151,17 @@ def _writes(drawing: Drawing, load: _Load, scale: Scale, top: int, bottom: int) 
             drawing.text(middle, top + _CHART / 2 + 4, text, classes="s", anchor="middle")
 
 
-def _disturbance_list(drawing: Drawing, results: Sequence[_Load], load: _Load, top: int) -> int:
+def _disturbance_list(
+    drawing: Drawing, results: Sequence[DisturbanceResult], load: LoadTimeline, top: int
+) -> int:
     """Name the numbered disturbances in two columns. Return where the next part begins."""
     rows, column_width = (len(results) + 1) // 2, (_WIDTH - 2 * _MARGIN) // 2
     for index, result in enumerate(results):
         x, y = _MARGIN + column_width * (index // rows), top + 12 + 22 * (index % rows)
         _badge(drawing, x + 9, y, index + 1, result["verdict"])
-        lost = result.get("writes", {}).get("lost")
+        lost = result["writes"]["lost"] if "writes" in result else 0
         text = f"{title_of(result, load)}: {result['verdict']}"
-        text += f", {count_of({'count': lost, 'state': 'lost'})}" if lost else ""
+        text += f", {count_of(lost, 'lost')}" if lost else ""
         drawing.text(x + 24, y + 4, fit(text, column_width - 10), size=12)
     y = top + 22 * rows + 2
     if left_alone := load.get("left_alone"):
@@ -161,23 +169,21 @@ def _disturbance_list(drawing: Drawing, results: Sequence[_Load], load: _Load, t
     return y
 
 
-def _causes(drawing: Drawing, load: _Load, y: int) -> int:
+def _causes(drawing: Drawing, load: LoadTimeline, y: int) -> int:
     """Explain each cause once, the lost writes first. Return where the last explanation ends."""
-    groups: dict[str, list[_Load]] = {}
-    for cause in load.get("writes", {}).get("causes", ()):
+    groups: dict[str, list[WriteLoss]] = {}
+    for cause in write_losses(load):
         groups.setdefault(explanation_of(cause), []).append(cause)
     for explanation, causes in groups.items():
         first = causes[0]
-        total = count_of({**first, "count": sum(cause["count"] for cause in causes)})
+        total = count_of(sum(cause["count"] for cause in causes), first["state"])
         times = [times_of(cause, load) for cause in causes]
         colour = _WRITE_COLOURS[first["state"]]
         y = _card(drawing, f"{total}: {first['label']}", [*times, explanation], colour, y)
-    for cause in load["causes"]:
-        heading = (
-            f"{cause['failed']} request{'s' * (cause['failed'] != 1)} failed: {cause['label']}"
-        )
-        colour = "var(--soft)" if cause["unavoidable"] else FAILED
-        y = _card(drawing, heading, [explanation_of(cause)], colour, y)
+    for loss in load["causes"]:
+        heading = f"{loss['failed']} request{'s' * (loss['failed'] != 1)} failed: {loss['label']}"
+        colour = "var(--soft)" if loss["unavoidable"] else FAILED
+        y = _card(drawing, heading, [explanation_of(loss)], colour, y)
     return y
 
 

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from labkit.load.results import LoadTimeline
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import Drawing
 
@@ -21,7 +22,7 @@ _VISIBLE = 5.0
 class Scale:
     """A mapping from times to the x positions between `left` and `right`."""
 
-    def __init__(self, load: Mapping[str, Any], left: int, right: int) -> None:
+    def __init__(self, load: LoadTimeline, left: int, right: int) -> None:
         self.left, self.right = left, right
         self.began = load["started_at"]
         self.rate = load.get("actual_rate", load["rate"])

@@ -5,12 +5,19 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Mapping, Sequence
 from shlex import quote
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from labkit.base.errors import NotFound
-from labkit.base.types import JsonDict
 from labkit.client.diagnosis.load_results import as_shown, title_of
 from labkit.client.diagnosis.lost_writes import explanation_of, heading_of, totals_of
+from labkit.load.results import (
+    DisturbanceResult,
+    LoadTimeline,
+    PhaseChange,
+    ReplicaChange,
+    RequestBucket,
+    RequestLoss,
+)
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import Drawing, fit
 from labkit.views.rollout.application import draw_application
@@ -37,7 +44,7 @@ _COLOURS = [OKABE_ITO[name] for name in ("sky", "orange", "green", "purple", "bl
 # -- text -----------------------------------------------------------------------------------------
 
 
-def describe(load: Mapping[str, Any]) -> str:
+def describe(load: LoadTimeline) -> str:
     """Return the view as text, for screen readers and terminals."""
     began = load["started_at"]
     lines = [f"{load['service']}: {_outcome(load)}."]
@@ -65,13 +72,13 @@ def describe(load: Mapping[str, Any]) -> str:
     return "\n".join(lines)
 
 
-def _disturbances(load: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+def _disturbances(load: LoadTimeline) -> list[DisturbanceResult]:
     return [result for result in load.get("disturbances", ()) if not result["skipped"]]
 
 
-def _failure_periods(buckets: Sequence[Mapping[str, Any]]) -> list[tuple[float, str]]:
+def _failure_periods(buckets: Sequence[RequestBucket]) -> list[tuple[float, str]]:
     """Return the start and the description of each period in which requests kept failing."""
-    periods: list[list[Mapping[str, Any]]] = []
+    periods: list[list[RequestBucket]] = []
     for bucket in buckets:
         if bucket["failed"]:
             if not periods or bucket["at"] - periods[-1][-1]["at"] > _PERIOD_GAP_S:
@@ -86,7 +93,7 @@ def _failure_periods(buckets: Sequence[Mapping[str, Any]]) -> list[tuple[float, 
     return events
 
 
-def _outcome(load: Mapping[str, Any]) -> str:
+def _outcome(load: LoadTimeline) -> str:
     failed = load["failed"]
     summary = f"{load['answered'] + failed} requests, {failed or 'none'} of them failed"
     return f"{summary}; median latency {load['p50_ms']:.0f} ms" if load["answered"] else summary
@@ -95,7 +102,7 @@ def _outcome(load: Mapping[str, Any]) -> str:
 # -- the picture ----------------------------------------------------------------------------------
 
 
-def draw(load: Mapping[str, Any]) -> str:
+def draw(load: LoadTimeline) -> str:
     """Return the view as an SVG document."""
     if "writes" in load or any(aim != load["service"] for aim in load.get("aims", ())):
         return draw_application(load, describe(load))
@@ -114,7 +121,9 @@ def draw(load: Mapping[str, Any]) -> str:
         drawing.text(x + 17, _TOP - 13, fit(name, 200), size=12)
         x += 40 + 6.8 * min(len(name), 30)
     _replicas(drawing, load["replicas"], scale, colours)
-    starts = [{"at": item["started_at"], "phase": item["name"]} for item in _disturbances(load)]
+    starts = [
+        PhaseChange(at=item["started_at"], phase=item["name"]) for item in _disturbances(load)
+    ]
     _phases(drawing, starts or load["phases"], scale)
     bottom = _TOP + _REPLICAS + _GAP + _REQUESTS
     drawing.text(18, bottom - _REQUESTS - 9, "requests/s", size=12, classes="s")
@@ -126,7 +135,7 @@ def draw(load: Mapping[str, Any]) -> str:
     return drawing.document(y)
 
 
-def _cause(drawing: Drawing, cause: Mapping[str, Any], scale: Scale, top: int) -> int:
+def _cause(drawing: Drawing, cause: RequestLoss, scale: Scale, top: int) -> int:
     """Draw when one cause lost requests, with its explanation. Return where the next one begins."""
     drawing.rect(_LEFT, top + 7, _WIDTH - _LEFT - _RIGHT, 1, fill="var(--line)", radius=0)
     colour = "var(--soft)" if cause["unavoidable"] else FAILED
@@ -141,14 +150,14 @@ def _cause(drawing: Drawing, cause: Mapping[str, Any], scale: Scale, top: int) -
     return y + 14
 
 
-def _colours(replicas: Sequence[Mapping[str, Any]]) -> dict[str, str]:
+def _colours(replicas: Sequence[ReplicaChange]) -> dict[str, str]:
     """Return each version's colour, in order of appearance."""
     names = dict.fromkeys(name for sample in replicas for name in sample["versions"])
     return {name: _COLOURS[index % len(_COLOURS)] for index, name in enumerate(names)}
 
 
 def _replicas(
-    drawing: Drawing, replicas: Sequence[Mapping[str, Any]], scale: Scale,
+    drawing: Drawing, replicas: Sequence[ReplicaChange], scale: Scale,
     colours: Mapping[str, str],
 ) -> None:  # fmt: skip
     """Draw the ready replicas as areas stacked by version."""
@@ -166,12 +175,12 @@ def _replicas(
                 drawing.rect(start, y, end - start + 0.3, height, fill=colour, radius=0)
 
 
-def _phases(drawing: Drawing, phases: Sequence[Mapping[str, Any]], scale: Scale) -> None:
+def _phases(drawing: Drawing, phases: Sequence[PhaseChange], scale: Scale) -> None:
     """Mark the start of each update phase that the orchestrator reported."""
     free = [0.0, 0.0]
     """The first free x position on each of the two label lines."""
     for phase in phases:
-        x, label = scale.x(phase["at"]), str(phase["phase"] or "settled").replace("_", " ")
+        x, label = scale.x(phase["at"]), (phase["phase"] or "settled").replace("_", " ")
         drawing.raw(  # with a gap for the labels
             f'<path d="M{x:g} {_TOP}v{_REPLICAS}m0 {_GAP}v{_REQUESTS}" '
             'stroke="var(--fg)" stroke-width="1.2" stroke-dasharray="4 3" fill="none"/>'
@@ -206,10 +215,11 @@ def newest(client: LabClient, word: str) -> str:
 def picture(client: LabClient, words: list[str]) -> tuple[str, str]:
     """Return the SVG and text of the requested load run, or of the newest."""
     identifier = newest(client, words[0] if words else "")
-    return picture_of(client.json("GET", f"/v1/loads/{identifier}"))
+    return picture_of(
+        as_shown(client.json("GET", f"/v1/loads/{identifier}"), client.selection.help)
+    )
 
 
-def picture_of(timeline: JsonDict) -> tuple[str, str]:
+def picture_of(load: LoadTimeline) -> tuple[str, str]:
     """Return the SVG and text of a load run."""
-    load = as_shown(timeline)
     return draw(load), describe(load)

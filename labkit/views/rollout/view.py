@@ -44,7 +44,7 @@ class RolloutView(DrawingView):
         def fetch() -> dict[str, Any]:
             if ended:
                 return ended
-            load = as_shown(client.json("GET", f"/v1/loads/{identifier}"))
+            load = as_shown(client.json("GET", f"/v1/loads/{identifier}"), client.selection.help)
             state: dict[str, Any] = {
                 "svg": draw(load),
                 "text": describe(load),

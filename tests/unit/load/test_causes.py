@@ -1,14 +1,18 @@
 """Records of typical events: the cause of each loss."""
 
+import time
 from pathlib import Path
 
 import pytest
 
-from labkit.client.diagnosis.load_results import as_shown, load_notes
+from labkit.base.lab.paths import LabPaths
+from labkit.client.diagnosis.findings import Subject
+from labkit.client.diagnosis.load_results import LoadKind, as_shown, load_notes
 from labkit.load.causes import Cause, Kind, attribute
 from labkit.load.pressure import Sample, add_period
 from labkit.load.record import LoadRecord, Loss
 from labkit.load.wording import WORDINGS, explain_losses
+from labkit.records.help_policy import help_policy, pause_advice
 from tests.unit.load.records import (
     CRASHED,
     NEW,
@@ -355,16 +359,19 @@ def test_each_orchestrator_gets_its_own_words():
 def test_explain_repeats_the_causes_and_says_if_they_are_outdated():
     causes = explain_losses(record_of({1: [A], 10: [A, NEW]}), [refused(10, NEW)])
     load = {"id": "1", "ended_at": 20, "generation": 3, "causes": causes}
-    [current], [outdated] = load_notes(load, 3), load_notes(load, 4)
+    web = Subject("Deployment", "web", "default")
+    [current], [outdated] = load_notes(web, load, 3), load_notes(web, load, 4)
+    assert (current.kind, current.subject) == (LoadKind.REQUESTS_LOST, web)
     assert "readinessProbe" in current.text
     assert not current.is_fault
     assert "before the latest change" not in current.text
     assert "before the latest change" in outdated.text
 
 
-def test_an_exam_gets_the_verdict_without_the_causes(monkeypatch):
-    monkeypatch.setattr("labkit.client.diagnosis.load_results.is_diagnosis_withheld", lambda: True)
+def test_an_exam_gets_the_verdict_without_the_causes(tmp_path):
+    paths = LabPaths(tmp_path / "home", tmp_path / "run")
+    pause_advice(paths, int(time.time()) + 60)
     result = {"verdict": "failed", "causes": [{"cause": "closed"}]}
-    shown = as_shown({**result, "disturbances": [result]})
+    shown = as_shown({**result, "disturbances": [result]}, help_policy(paths))
     assert "closed" not in str(shown)
     assert shown["disturbances"][0]["verdict"] == "failed"

@@ -1,12 +1,16 @@
 """The picture and the report of a recorded run, in which a database lost its emptyDir."""
 
 import json
+import time
 from pathlib import Path
 from xml.etree import ElementTree
 
+from labkit.commands.lab import load
 from labkit.commands.load_report import show_result
 from labkit.commands.surface import BufferSurface
-from labkit.views.rollout.picture import picture_of
+from labkit.records.help_policy import pause_advice
+from labkit.views.rollout.picture import picture, picture_of
+from tests.support.fake_lab import FakeLab
 
 RECORDED = json.loads(Path(__file__).with_name("lost_writes_recorded.json").read_text())
 LOST, PRESENT = "#D55E00", "#009E73"
@@ -43,8 +47,12 @@ def test_lost_writes_stand_left_of_their_cause_and_the_rest_right_of_it():
     assert max(bars[LOST]) < cross_x < min(bars[PRESENT])
 
 
-def test_an_exam_shows_the_loss_without_its_cause(monkeypatch):
-    monkeypatch.setattr("labkit.client.diagnosis.load_results.is_diagnosis_withheld", lambda: True)
-    for shown in (*picture_of(RECORDED), report()):
+def test_an_exam_shows_the_loss_without_its_cause(tmp_path, monkeypatch):
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path))
+    lab = FakeLab({"GET /v1/loads": [RECORDED], "(GET|POST) /v1/loads.*": RECORDED}).lab_client()
+    pause_advice(lab.selection.paths, int(time.time()) + 60)
+    surface = BufferSurface()
+    load.run(["web"], lab, surface)
+    for shown in (*picture(lab, []), " ".join(surface.stdout.split())):
         assert "74 lost" in shown
         assert "volume" not in shown.lower()

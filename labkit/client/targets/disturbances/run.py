@@ -9,7 +9,6 @@ from shlex import quote
 from typing import NamedTuple
 
 from labkit.base.errors import Conflict, InvalidParameter, Unavailable
-from labkit.base.types import JsonDict
 from labkit.client.targets.disturbances.data_files import find_data_files
 from labkit.client.targets.disturbances.guard import guarded
 from labkit.client.targets.disturbances.selection import open_workload
@@ -17,6 +16,7 @@ from labkit.client.targets.disturbances.workload import BLOCKED_S, NotApplicable
 from labkit.client.targets.running_load import BASELINE_S, RunningLoad
 from labkit.client.targets.source import PublicApiSource
 from labkit.load.record import Replica
+from labkit.load.results import LoadProgress
 
 # A drain crowds the replicas onto fewer nodes. It therefore follows the node's failure, and the
 # rollout spreads them again.
@@ -83,7 +83,7 @@ def _require_baseline(load: RunningLoad, service: str) -> None:
         )
 
 
-def _ready_replicas(progress: JsonDict) -> dict[str, list[Replica]]:
+def _ready_replicas(progress: LoadProgress) -> dict[str, list[Replica]]:
     return {
         name: [Replica(**fields) for fields in replicas if fields["is_ready"]]
         for name, replicas in progress["workloads"].items()

@@ -64,7 +64,7 @@ class Contents:
 
     def put_submission(self, submission: Submission) -> str:
         """Store what `submission` needs to be graded again, and return its name."""
-        receipt = submission.receipt and asdict(submission.receipt)
+        receipt = asdict(submission.receipt) if submission.receipt else None
         fields = _StoredSubmission(
             label=submission.label,
             data=self.put(submission.data),
@@ -103,7 +103,7 @@ class Contents:
             attachments=tuple(files),
             origin=upload.origin,
             discarded=tuple(fields["discarded"]),
-            receipt=receipt and Receipt.parse(json.dumps(receipt).encode()),
+            receipt=Receipt.parse(json.dumps(receipt).encode()) if receipt else None,
             variants=parse_variants(fields["variants"]),
         )
 
