@@ -38,7 +38,18 @@ def result(student, score, rng):
     ]
     code = "\n".join("%docker " + " ".join(rng.choices(WORDS.split(), k=10)) for _ in range(30))
     fields = {"report": {"checks": checks}, "code": code, "conditions": "now"}
-    return Result(student, "07-volumes", "partial", "", score, 10, "1 of 1", 1, "f", **fields)
+    return Result(
+        student=student,
+        exercise="07-volumes",
+        status="partial",
+        reason="",
+        score=score,
+        max=10,
+        attempt="1 of 1",
+        seconds=1,
+        fingerprint="f",
+        **fields,
+    )
 
 
 def write_class(out, count):

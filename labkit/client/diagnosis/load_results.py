@@ -36,13 +36,17 @@ def as_shown(load: _Load, policy: HelpPolicy) -> _Load:
     if not has_causes or policy.allows(Help.DIAGNOSIS):
         return load
     shown = deepcopy(load)
-    results: list[LoadSummary | DisturbanceResult] = [shown, *shown.get("disturbances", [])]
+    _remove_causes(shown)
+    shown["causes_withheld"] = True
+    return shown
+
+
+def _remove_causes(load: LoadSummary) -> None:
+    results: list[LoadSummary | DisturbanceResult] = [load, *load.get("disturbances", [])]
     for result in results:
         result["causes"] = []
         if writes := result.get("writes"):
             writes["causes"] = []
-    shown["causes_withheld"] = True
-    return shown
 
 
 def title_of(result: DisturbanceResult, load: LoadSummary) -> str:

@@ -26,7 +26,7 @@ from labkit.lessons.checks.exercise import Exercise, Limits
 from labkit.records.course.judged_by import JudgedBy
 
 
-@dataclass
+@dataclass(kw_only=True)
 class Result:
     """A submission's result. `score` is None if no mark could be given.
 

@@ -20,7 +20,17 @@ def replayed(visible=4, hidden=1, status=None, **fields) -> Result:
     score = visible + hidden
     status = status or ("ok" if score == 5 else "partial")
     fields = {"report": {"checks": checks}, "judged_by": TODAY, "seconds": 0, **fields}
-    return Result("ada", "07", status, "why", score, 5, attempt="", fingerprint="", **fields)
+    return Result(
+        student="ada",
+        exercise="07",
+        status=status,
+        reason="why",
+        score=score,
+        max=5,
+        attempt="",
+        fingerprint="",
+        **fields,
+    )
 
 
 def saw(*checks, hand_in=None, last_check=None, by=TODAY) -> SeenMarks:

@@ -109,7 +109,16 @@ def run(visible=1, hidden=2, status="partial"):
         {"name": "is_safe", "title": "it is safe", "score": hidden, "max": 2, "hidden": True},
     ]
     return Result(
-        "ada", "07", status, "", visible + hidden, 5, "", 0, "", report={"checks": checks}
+        student="ada",
+        exercise="07",
+        status=status,
+        reason="",
+        score=visible + hidden,
+        max=5,
+        attempt="",
+        seconds=0,
+        fingerprint="",
+        report={"checks": checks},
     )
 
 

@@ -26,7 +26,18 @@ def run(score, status="partial"):
     entry = {"title": "web", "score": score, "max": 10, "hidden": False, "state": "partial"}
     checks = [{**entry, "losses": []}]
     report = {"score": score, "max": 10, "checks": checks, "images": {"busybox": "sha256:b"}}
-    return Result("ada", "07", status, "", score, 10, "", 0, "", report=report)
+    return Result(
+        student="ada",
+        exercise="07",
+        status=status,
+        reason="",
+        score=score,
+        max=10,
+        attempt="",
+        seconds=0,
+        fingerprint="",
+        report=report,
+    )
 
 
 def test_only_well_formed_results_of_this_exercise_are_read():

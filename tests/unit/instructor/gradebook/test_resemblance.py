@@ -19,7 +19,18 @@ LOOKS = ("ps -a", "logs web", "volume ls", "inspect web", "exec web ls /data", "
 
 def results(codes):
     return [
-        Result(str(number), "quiz", "ok", "", 1.0, 1.0, "", 0.0, "", code=code)
+        Result(
+            student=str(number),
+            exercise="quiz",
+            status="ok",
+            reason="",
+            score=1.0,
+            max=1.0,
+            attempt="",
+            seconds=0.0,
+            fingerprint="",
+            code=code,
+        )
         for number, code in enumerate(codes)
     ]
 
