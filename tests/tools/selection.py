@@ -214,16 +214,14 @@ def within_budget(choices: list[Choice], workers: int) -> tuple[list[Choice], li
     """Return what `make verify` runs, and what it leaves.
 
     Nearly every lesson and drill uses the engine, so one edit can affect a day of costly tests.
-    The nearest of those come first, and the shortest among equals.
+    Only those of the edited package run: the nearest first, and the shortest among equals.
     """
     taken, left, budget_s = [], [], COSTLY_BUDGET_S * workers
     for choice in sorted(choices, key=lambda choice: (-choice.nearness, choice.seconds)):
         guards_the_package = choice.tier == "release" and choice.nearness > 1
         if choice.is_own or guards_the_package or not choice.is_costly:
             taken.append(choice)
-        elif choice.reason == UNRECORDED and not choice.nearness:
-            left.append(choice)  # nothing says which of these would be worth the time
-        elif choice.seconds <= min(budget_s, COSTLY_BUDGET_S):
+        elif choice.nearness and choice.seconds <= min(budget_s, COSTLY_BUDGET_S):
             taken.append(choice)
             budget_s -= choice.seconds
         else:

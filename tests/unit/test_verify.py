@@ -111,8 +111,9 @@ def test_a_test_without_a_current_record_runs_after_any_change_of_the_code(selec
     assert select("labkit/marks/table.py", record) == {MARKS, RUN}
 
 
-def test_a_distant_costly_test_without_a_record_is_named_as_left(select, root):
-    record = {**RECORD, RUN: Entry([Group("slow", "", 1, None)])}
+@pytest.mark.parametrize("seconds", [None, 1])
+def test_a_distant_costly_test_is_named_as_left(select, root, seconds):
+    record = {**RECORD, RUN: Entry([Group("slow", "", 1, seconds)], ["labkit/marks/table.py"])}
     choices = Selector(Project(root, IMPORTS), record).choose(["labkit/marks/table.py"])
     taken, left = within_budget(choices, workers=1)
     assert ([choice.file for choice in taken], [choice.file for choice in left]) == ([MARKS], [RUN])
