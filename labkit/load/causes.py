@@ -18,7 +18,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from labkit.load.history import SLACK_S, History
-from labkit.load.record import LoadRecord, Loss, overlaps
+from labkit.load.record import LoadRecord, Loss, Replica, overlaps
 from labkit.load.storage import endings_of, lost_file
 
 _REPORT_S = 3.0
@@ -123,7 +123,7 @@ class _Attribution:
         cause = cause or self._by_timing_anywhere(loss)
         if cause is None and loss.stage == "status":
             cause = Cause(Kind.ERROR, history.last.name if history else "", loss.reason)
-        cause = cause or Cause(Kind.UNKNOWN, "", loss.reason)
+        cause = cause or Cause(Kind.UNKNOWN, detail=loss.reason)
         if cause.kind is Kind.UNREADY and not cause.dependency:
             machine = self._on_busy_machine(loss) if self._was_slow_before_outage(loss) else None
             return self._at_cpu_limit(loss, history) or machine or cause
@@ -283,7 +283,7 @@ class _Attribution:
             outage = workload._outage_at(loss) if workload is self else workload._new_outage(loss)
             if outage and outage.cause.kind is Kind.UNREADY:
                 dependency = self._down_at(outage.start)
-                return Cause(Kind.UNREADY, "", workload._record.name, dependency)
+                return Cause(Kind.UNREADY, detail=workload._record.name, dependency=dependency)
         # A Compose container runs some time before it listens, so its own outages last longer too.
         workloads = (
             [*self._others, self] if self._record.orchestrator == "compose" else self._others
@@ -310,9 +310,9 @@ class _Attribution:
         if is_endless and loss.sent_at > outage.end and workload is not self:
             for ending in endings_of(record):
                 if outage.start <= ending.at <= outage.end and (path := lost_file(record, ending)):
-                    return Cause(Kind.EMPTY_STORE, "", path, record.name)
+                    return Cause(Kind.EMPTY_STORE, detail=path, dependency=record.name)
             seconds = f"{self._record.sent_until - outage.end:.0f}"
-            return Cause(Kind.NO_RECONNECT, "", seconds, record.name)
+            return Cause(Kind.NO_RECONNECT, detail=seconds, dependency=record.name)
         if record.orchestrator == "compose":
             return Cause(Kind.RESTART, dependency=record.name)
         if record.is_store:
@@ -423,31 +423,37 @@ class _Attribution:
 def _why_all_were_lost(last: list[History], successors: list[History], start: float) -> Cause:
     """Return why the replicas that served `last` were all out of service at `start`."""
     states = [history.states(start, start)[0] for history in last]
-    stopping = [state for state in states if state.is_stopping]
-    are_all_stopping = stopping == states
-    old_versions = {state.version for state in states}
-    if are_all_stopping and any(new.first.version not in old_versions for new in successors):
+    staying = [state for state in states if not state.is_stopping]
+    are_all_stopping = not staying
+    if are_all_stopping and _has_new_version(successors, states):
         return Cause(Kind.ALL_REPLACED)
     is_node_down = any(state.is_node_down for state in states)
-    has_failed = is_node_down or any(_has_crashed_near(history, start) for history in last)
-    if not (has_failed or stopping):
+    if is_node_down or _has_crash_near(last, start):
+        states = staying or states  # a replica that was stopping could not take over
+    elif staying == states:
         return Cause(Kind.UNREADY)
-    if has_failed and not are_all_stopping:  # those that were stopping could not take over
-        states = [state for state in states if not state.is_stopping]
     if len(states) == 1:
         return Cause(Kind.ONE_REPLICA, states[0].name)
     node = states[0].node
-    # Replicas that stopped for a reason other than a drain are replaced on the same node.
-    is_drained = are_all_stopping and node not in _nodes_of_replacements(last, successors, start)
+    is_drained = are_all_stopping and _are_replaced_elsewhere(node, last, successors, start)
     if (is_node_down or is_drained) and all(state.node == node for state in states):
-        return Cause(Kind.ONE_NODE, "", node)
+        return Cause(Kind.ONE_NODE, detail=node)
     return Cause(Kind.NO_REPLICA)
 
 
-def _has_crashed_near(history: History, at: float) -> bool:
-    return any(abs(crash.at - at) < _REPORT_S for crash in history.crashes)
+def _has_new_version(successors: list[History], old: list[Replica]) -> bool:
+    return bool({new.first.version for new in successors} - {state.version for state in old})
 
 
-def _nodes_of_replacements(last: list[History], successors: list[History], at: float) -> set[str]:
+def _has_crash_near(histories: list[History], at: float) -> bool:
+    return any(abs(crash.at - at) < _REPORT_S for history in histories for crash in history.crashes)
+
+
+def _are_replaced_elsewhere(
+    node: str, last: list[History], successors: list[History], at: float
+) -> bool:
+    """Return whether no new replica came to a node. Only a drain keeps them all away."""
     replacements = [history for history in successors if history not in last]
-    return {state.node for new in replacements for state in new.states(at, at + _REPORT_S)}
+    return all(
+        state.node != node for new in replacements for state in new.states(at, at + _REPORT_S)
+    )

@@ -124,9 +124,8 @@ class _Reader:
         writes = [write for write in self._job.writes if write.read_path]
         if not writes:
             problem = f"the write's response is not JSON with the field for {self._job.read.path}"
-            return ReadResult(
-                None, {}, problem, "send one write with curl, and look at its response"
-            )
+            hint = "send one write with curl, and look at its response"
+            return ReadResult(mentions=None, problem=problem, hint=hint)
         deadline, unused = time.monotonic() + self._job.timeout_s, next(self._unused_ids)
         for write in cycle((writes[0], writes[-1])):
             control = await self._get(write.read_path, unused)
@@ -154,7 +153,7 @@ class _Reader:
         elif response.about(write.id).has_content:
             problem += f", but the response does not show the write's ID {write.id}"
             hint = f"put {ID} into a value that --read returns; a slow store needs --read-timeout"
-        return ReadResult(None, {}, problem, hint)
+        return ReadResult(mentions=None, problem=problem, hint=hint)
 
     # -- the state of every write ------------------------------------------------------------------
 

@@ -78,7 +78,8 @@ class WriteChecker:
             if line:
                 result = ReadResult(**json.loads(line))
             else:
-                result = ReadResult(None, {}, f"the reads ended early: {await reader.failure()}")
+                problem = f"the reads ended early: {await reader.failure()}"
+                result = ReadResult(mentions=None, problem=problem)
         absent = {key: State(state) for key, state in result.absent.items()}
         if result.mentions is None:
             absent = {write.id: State.UNREAD for write in writes}

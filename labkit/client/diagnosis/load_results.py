@@ -65,7 +65,8 @@ def with_load_notes(
     """Return a workload's section, with notes on the last load that was sent to it."""
     section, service = examine(), f"{subject.kind.lower()}/{subject.name}"
     with suppress(LabkitError), closing(LabClient(selection, timeout_s=_TIMEOUT_S)) as lab:
-        loads: list[LoadSummary] = load_source(service, lambda: lab).client.json("GET", "/v1/loads")
+        source = load_source(service, lambda: lab, selection=selection)
+        loads: list[LoadSummary] = source.client.json("GET", "/v1/loads")
         own = [load for load in loads if load.get("uid") == uid and not load["running"]]
         if own:
             section.findings += load_notes(subject, as_shown(own[-1], selection.help), generation)

@@ -116,7 +116,9 @@ def run(
     test = _parse(list(words), selection, surface, prog)
     if test is None:
         return 0
-    lab, _, note = load_source(test.body["service"], lambda: lab, is_sending=True)
+    lab, _, note = load_source(
+        test.body["service"], lambda: lab, is_sending=True, selection=selection
+    )
     load: LoadSummary = lab.json("POST", "/v1/loads", test.body)
     running = RunningLoad(lab, load["id"], lambda line: surface.err(f"{for_terminal(line)}\n"))
     try:
