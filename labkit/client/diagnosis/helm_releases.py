@@ -22,6 +22,12 @@ def _revisions(cluster: Cluster, namespace: str, release: str) -> list[Json]:
     return sorted(records, key=lambda record: int(labels_of(record)["version"]))
 
 
+def latest_revisions(cluster: Cluster, namespace: str) -> list[Json]:
+    """Return the record of the latest revision of each release in a namespace."""
+    releases = set(map(release_of, cluster.all("secrets", namespace))) - {""}
+    return [_revisions(cluster, namespace, release)[-1] for release in sorted(releases)]
+
+
 def release_keys(cluster: Cluster, obj: Json) -> list[str]:
     """Return the key of the latest revision of the release that has installed an object, if any."""
     annotations = obj["metadata"].get("annotations") or {}
@@ -38,7 +44,8 @@ def release_differences(cluster: Cluster, record: Json) -> Iterator[Difference]:
     if name_of(revisions[-1]) != name_of(record):
         return
     helm = "helm" if namespace == "default" else f"helm -n {namespace}"
-    remedy, history = f"`{helm} uninstall {name}`", f"{helm} history {name}"
+    history = f"{helm} history {name}"
+    remedy = f"`{helm} uninstall {name}`, which deletes its objects, and its claims’ data with them"
     for earlier in map(labels_of, revisions):
         if earlier.get("status") == "deployed" and status != "uninstalling":
             remedy = f"`{helm} rollback {name} {earlier['version']}`"

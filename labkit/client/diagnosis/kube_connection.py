@@ -7,6 +7,9 @@ from dataclasses import dataclass, replace
 
 from labkit.base.kubeapi.endpoint_slices import SliceEndpoint, endpoints_at_port
 from labkit.base.kubeapi.gateway_api import GATEWAY_NAME_LABEL
+from labkit.base.kubeapi.pod_containers import (
+    declared_ports,
+)
 from labkit.base.kubeapi.pods import is_ready, node_of
 from labkit.base.network.address_ranges import PODS, SERVICES
 from labkit.base.types import Json
@@ -115,7 +118,7 @@ class Walk:
                     others.append(f"{port['nodePort']}/{port['protocol']} ({name_of(service)})")
         for pod in filter(address_of, self.cluster.all("pods")):
             is_here = node_of(pod) == node
-            for port in (p for spec in pod["spec"]["containers"] for p in spec.get("ports") or ()):
+            for port in declared_ports(pod):
                 if port.get("hostPort") == to.port and is_here:
                     inner = to._replace(port=port["containerPort"])
                     self._to_pod(result, pod, address_of(pod), inner, "")

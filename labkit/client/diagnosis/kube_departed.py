@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 
 from labkit.base.types import Json
-from labkit.client.diagnosis.findings import Finding, ago, quoted
+from labkit.client.diagnosis.findings import Finding, Severity, Subject, ago, quoted
 from labkit.client.diagnosis.kube_facts import Cluster, event_time_s, kubectl, namespace_of
+from labkit.client.diagnosis.kube_finding_kinds import KubeKind
 from labkit.client.diagnosis.traffic import CURRENT_S
 
 _HOOK_FAILED = "FailedPreStopHook"
@@ -47,12 +49,11 @@ def unowned_endings(cluster: Cluster, namespace: str) -> Iterator[Json]:
 def describe_warning(warning: Json) -> Finding:
     """Return a departed Pod's warning as an open point."""
     name = warning["involvedObject"]["name"]
-    return Finding(
+    return Subject("Pod", name, namespace_of(warning)).doubt(
+        KubeKind.EARLIER_POD_WARNING,
         f"an earlier Pod, {name}, got the warning {warning.get('reason')} "
         f"{ago(event_time_s(warning))}: {quoted(warning.get('message', ''))}",
         f"{kubectl(warning)} get events --field-selector involvedObject.name={name}",
-        is_fault=False,
-        is_doubt=True,
     )
 
 
@@ -86,10 +87,11 @@ def _failed_hook(warning: Json, owner: Json, workload: Json) -> Iterator[Finding
     before, now = owner["spec"]["template"]["spec"], workload["spec"]["template"]["spec"]
     if _hooks(before) != _hooks(now) or not any(_hooks(now)):
         return
-    finding = describe_warning(warning)
+    finding = replace(describe_warning(warning), kind=KubeKind.PRE_STOP_HOOK)
     text = f"{finding.text}. A container gets its stop signal as soon as its preStop hook fails"
     # Only a Deployment's ReplicaSet shows which template the Pod had.
     if owner is not workload and before == now:
-        yield Finding(f"{text}, and the current Pods have the same hook", finding.command)
+        finding = replace(finding, severity=Severity.FAULT)
+        yield finding.with_evidence(text=f"{text}, and the current Pods have the same hook")
     else:
-        yield finding._replace(text=f"{text}. The next rollout shows whether it still does")
+        yield finding.with_evidence(text=f"{text}. The next rollout shows whether it still does")

@@ -11,10 +11,17 @@ from labkit.base.kubeapi.conditions import conditions_of
 from labkit.base.kubeapi.endpoint_slices import SLICES
 from labkit.base.kubeapi.gateway_api import GATEWAY_NAME_LABEL
 from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.pod_containers import (
+    PodContainer,
+    containers_of,
+    declared_ports,
+    serving_specs,
+)
 from labkit.base.kubeapi.pods import NOT_IMPLEMENTED, has_ended, is_ready, is_terminating, node_of
 from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import Json
 from labkit.client.diagnosis.docker_facts import Container
+from labkit.client.diagnosis.findings import Subject
 from labkit.client.diagnosis.hops import Nodes, Server
 from labkit.client.diagnosis.kube_kinds import resource_of
 from labkit.client.diagnosis.model import Observer, Outbound, listed
@@ -95,6 +102,15 @@ class Cluster:
         buckets = [self.view.by("pods", "label", key) for key in _label_keys(namespace, labels)]
         return [pod.value for pod in min(buckets, key=len)]
 
+    def workloads_behind(self, service: Json) -> dict[str, Json]:
+        """Return the workloads whose template has the labels that a Service selects, by key."""
+        selector, workloads = service["spec"].get("selector"), {}
+        for resource in WORKLOADS if selector else ():
+            for workload in self.all(resource, namespace_of(service)):
+                if selector.items() <= labels_of(workload["spec"]["template"]).items():
+                    workloads[key_of(resource, workload)] = workload
+        return workloads
+
     def owned(self, resource: str, owner: Json) -> list[Json]:
         self.view.index(resource, "owner", _owner_uids)
         owned = self.view.by(resource, "owner", owner["metadata"].get("uid"))
@@ -145,7 +161,7 @@ class Cluster:
             return (config_map or {}).get("data") or {}
 
         variables: dict[str, str] = {}
-        for container in pod["spec"]["containers"]:
+        for container in serving_specs(pod["spec"]):
             for source in container.get("envFrom") or ():
                 variables |= data(source.get("configMapRef", {}))
             for entry in container.get("env") or ():
@@ -239,6 +255,14 @@ def kubectl(obj: Json) -> str:
     return "kubectl" if namespace_of(obj) in ("", "default") else f"kubectl -n {namespace_of(obj)}"
 
 
+def subject_of(obj: Json) -> Subject:
+    return Subject(obj["kind"], name_of(obj), namespace_of(obj))
+
+
+def describe_command(obj: Json) -> str:
+    return f"{kubectl(obj)} describe {obj['kind'].lower()} {name_of(obj)}"
+
+
 def label_text(labels: Mapping[str, str]) -> str:
     pairs = [f"{key}={value}" for key, value in sorted(labels.items()) if not key.endswith("-hash")]
     return ",".join(pairs) or "no labels"
@@ -256,24 +280,12 @@ def why_unready(pod: Json) -> str:
     if not node_of(pod):
         messages = [entry.get("message") for entry in conditions_of(status)]
         return f"is Pending, without a node: {listed(filter(None, messages), 'not scheduled yet')}"
-    for container in status.get("initContainerStatuses") or ():
-        if not container.get("ready"):
-            return f"waits for its init container {container['name']}"
-    if lingering := _why_incomplete(pod):
+    containers = containers_of(pod)
+    if lingering := _why_incomplete(containers):
         return lingering
-    probes = {spec["name"]: spec.get("readinessProbe") for spec in pod["spec"]["containers"]}
-    for container in status.get("containerStatuses") or ():
-        name, state = container["name"], container.get("state", {})
-        if _has_finished(pod, container):
-            continue
-        if "running" not in state:
-            return f"is not running its container {name} ({_why_not_running(container)})"
-        if container.get("started") is False:
-            return f"has not passed the startup probe of {name}"
-        if not container.get("ready") and probes.get(name):
-            check = probes[name].get("httpGet") or probes[name].get("tcpSocket")
-            detail = f" (port {check['port']} {check.get('path', 'TCP')})" if check else ""
-            return f"does not pass its readiness probe{detail}"
+    for container in containers:
+        if reason := _why_container_unready(container):
+            return reason
     met = {entry["type"] for entry in conditions_of(status) if entry["status"] == "True"}
     gates = [gate["conditionType"] for gate in pod["spec"].get("readinessGates") or ()]
     if "ContainersReady" in met and (unmet := [gate for gate in gates if gate not in met]):
@@ -283,17 +295,31 @@ def why_unready(pod: Json) -> str:
     return f"is {status.get('phase', 'Pending')} on node {node_of(pod)}, but not ready"
 
 
-def _has_finished(pod: Json, container_status: Json) -> bool:
-    has_succeeded = container_status.get("state", {}).get("terminated", {}).get("exitCode") == 0
-    return bool(has_succeeded and pod["spec"].get("restartPolicy", "Always") != "Always")
+def _why_container_unready(container: PodContainer) -> str:
+    """Return how a container keeps its Pod from being ready, or ""."""
+    if container.role == "init container":
+        return "" if container.is_ready else f"waits for its init container {container.name}"
+    if container.has_finished:
+        return ""
+    if not container.is_running:
+        reason = _why_not_running(container)
+        return f"is not running its {container.role} {container.name} ({reason})"
+    if container.status.get("started") is False:
+        return f"has not passed the startup probe of {container.name}"
+    probe = container.spec.get("readinessProbe")
+    if container.is_ready or not probe:
+        return ""
+    check = probe.get("httpGet") or probe.get("tcpSocket")
+    detail = f" (port {check['port']} {check.get('path', 'TCP')})" if check else ""
+    return f"does not pass its readiness probe{detail}"
 
 
-def _why_incomplete(pod: Json) -> str:
+def _why_incomplete(containers: Sequence[PodContainer]) -> str:
     """Return which containers keep a Pod running after the others have succeeded, or ""."""
-    statuses = pod.get("status", {}).get("containerStatuses") or ()
-    finished = [status["name"] for status in statuses if _has_finished(pod, status)]
-    running = [status["name"] for status in statuses if "running" in status.get("state", {})]
-    if not (finished and running) or len(finished + running) < len(statuses):
+    main = [container for container in containers if container.role == "container"]
+    finished = [container.name for container in main if container.has_finished]
+    running = [container.name for container in main if container.is_running]
+    if not (finished and running) or len(finished + running) < len(main):
         return ""
     return (
         f"cannot complete while its container {listed(running)} runs, although {listed(finished)} "
@@ -302,15 +328,14 @@ def _why_incomplete(pod: Json) -> str:
     )
 
 
-def _why_not_running(container_status: Json) -> str:
+def _why_not_running(container: PodContainer) -> str:
     """Return the reason that `kubectl get pods` shows, with the fact behind it."""
-    state = container_status.get("state", {})
-    current = state.get("waiting") or state.get("terminated") or {}
+    current = container.waiting or container.termination
     reason = str(current.get("reason") or "no reason given")
     if reason in ("ErrImagePull", "ImagePullBackOff"):
-        return f"{reason}: cannot pull {container_status['image']}"
+        return f"{reason}: cannot pull {container.status['image']}"
     if reason == "CrashLoopBackOff":
-        current = container_status.get("lastState", {}).get("terminated", {})
+        current = container.last_termination
     if "exitCode" in current:
         return f"{reason}: exit code {current['exitCode']}"
     return f"{reason}: {current['message']}" if current.get("message") else reason
@@ -330,7 +355,7 @@ def why_no_endpoints(cluster: Cluster, service: Json, port: Json | None) -> tupl
     if not is_ready(pod):
         return f"Service {name} has no ready Pod: {name_of(pod)} {why_unready(pod)}", command
     protocol = (port or {}).get("protocol")
-    declared = [item for spec in pod["spec"]["containers"] for item in spec.get("ports") or ()]
+    declared = declared_ports(pod)
     names = [item["name"] for item in declared if "name" in item and item["protocol"] == protocol]
     if isinstance(target, str) and target not in names:
         finding = f"the targetPort of Service {name} is the name {target}, and Pod {name_of(pod)}"
@@ -340,14 +365,12 @@ def why_no_endpoints(cluster: Cluster, service: Json, port: Json | None) -> tupl
 
 def _why_no_pods(cluster: Cluster, service: Json) -> tuple[str, str]:
     selector, namespace = service["spec"]["selector"], namespace_of(service)
-    for resource, kind in WORKLOADS.items():
-        for workload in cluster.all(resource, namespace):
-            if selector.items() <= labels_of(workload["spec"]["template"]).items():
-                is_zero = workload["spec"].get("replicas") == 0
-                state = "is scaled to 0 replicas" if is_zero else "has no Pods with these labels"
-                subject = f"Service {name_of(service)} selects {label_text(selector)}"
-                command = f"{kubectl(service)} describe {kind.lower()} {name_of(workload)}"
-                return f"{subject}, and {kind} {name_of(workload)} {state}", command
+    for key, workload in cluster.workloads_behind(service).items():
+        kind, is_zero = WORKLOADS[key.partition("/")[0]], workload["spec"].get("replicas") == 0
+        state = "is scaled to 0 replicas" if is_zero else "has no Pods with these labels"
+        subject = f"Service {name_of(service)} selects {label_text(selector)}"
+        command = f"{kubectl(service)} describe {kind.lower()} {name_of(workload)}"
+        return f"{subject}, and {kind} {name_of(workload)} {state}", command
 
     def similarity(pod: Json) -> tuple[bool, int]:
         shared = selector.items() & labels_of(pod).items()

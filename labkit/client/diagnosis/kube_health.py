@@ -11,6 +11,11 @@ import time
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from labkit.base.kubeapi.pod_containers import (
+    STARTING_REASONS,
+    PodContainer,
+    containers_of,
+)
 from labkit.base.kubeapi.pods import has_ended, is_available, is_ready, is_terminating, phase
 from labkit.base.kubeapi.timestamps import seconds_of
 from labkit.base.types import Json
@@ -20,8 +25,8 @@ from labkit.client.diagnosis.helm_releases import release_differences, release_o
 from labkit.client.diagnosis.kube_facts import (
     WORKLOADS,
     Cluster,
+    describe_command,
     event_time_s,
-    kubectl,
     name_of,
     why_unready,
 )
@@ -56,7 +61,7 @@ class ProbeFailure(NamedTuple):
 def object_differences(cluster: Cluster, obj: Json) -> list[Difference]:
     """Return the ways in which an object of any kind is not as its spec wants it."""
     title = f"{obj['kind']} {name_of(obj)}"
-    describe = f"{kubectl(obj)} describe {obj['kind'].lower()} {name_of(obj)}"
+    describe = describe_command(obj)
     if is_terminating(obj):
         is_due = is_recent(seconds_of(obj["metadata"]["deletionTimestamp"]))
         return [Difference(f"{title} is Terminating", describe, is_due)]
@@ -131,10 +136,8 @@ def _progress(cluster: Cluster, obj: Json, title: str, describe: str) -> Iterato
     if isinstance(observed, int) and generation and observed < generation:
         yield Difference(f"no controller has acted on the last change of {title}", describe, is_new)
     state = status.get("phase")
-    if obj["kind"] == "PersistentVolumeClaim" and state == "Pending":
-        is_delayed = volumes.waits_for_first_consumer(volumes.storage_class(cluster.view, obj))
-        if is_delayed and not claim_users(cluster, obj):
-            return
+    if obj["kind"] == "PersistentVolumeClaim" and _awaits_first_user(cluster, obj):
+        return
     if state in ("Pending", "Failed", "Lost", "Error", "Unknown"):
         yield Difference(f"{title} is {state}", describe, state == "Pending" and is_new)
     is_balanced = obj["kind"] == "Service" and spec.get("type") == "LoadBalancer"
@@ -142,19 +145,38 @@ def _progress(cluster: Cluster, obj: Json, title: str, describe: str) -> Iterato
         yield Difference(
             f"no load balancer has given {title} an external address", describe, is_new
         )
-    if obj["kind"] == "CronJob" and status.get("active") and not spec.get("suspend"):
-        skips = [item for item in cluster.events_of(obj) if item["reason"] == "JobAlreadyActive"]
-        if any(event_time_s(skip) > seconds_of(status.get("lastScheduleTime")) for skip in skips):
-            text = (
-                f"{title} skips its runs until Job {status['active'][0]['name']} ends or is "
-                "deleted (concurrencyPolicy: Forbid). That Job keeps its own copy of the template"
-            )
-            yield Difference(text, describe)
-    is_idle_job = obj["kind"] == "Job" and not (spec.get("suspend") or status.get("active"))
-    if is_idle_job and not any(item["status"] == "True" for item in _conditions_of(status)):
-        pods = cluster.owned_pods(obj)
-        is_between = is_new or any(is_recent(last_transition_s(pod)) for pod in pods)
-        yield Difference(f"{title} has not completed, and runs no Pod", describe, is_between)
+    if obj["kind"] == "CronJob":
+        yield from _skipped_runs(cluster, obj, title, describe)
+    elif obj["kind"] == "Job":
+        yield from _idle_job(cluster, obj, title, describe)
+
+
+def _awaits_first_user(cluster: Cluster, claim: Json) -> bool:
+    is_pending = claim.get("status", {}).get("phase") == "Pending"
+    is_delayed = volumes.waits_for_first_consumer(volumes.storage_class(cluster.view, claim))
+    return is_pending and is_delayed and not claim_users(cluster, claim)
+
+
+def _skipped_runs(cluster: Cluster, job: Json, title: str, describe: str) -> Iterator[Difference]:
+    status = job.get("status", {})
+    if not status.get("active") or job["spec"].get("suspend"):
+        return
+    skips = [event for event in cluster.events_of(job) if event["reason"] == "JobAlreadyActive"]
+    if any(event_time_s(skip) > seconds_of(status.get("lastScheduleTime")) for skip in skips):
+        text = (
+            f"{title} skips its runs until Job {status['active'][0]['name']} ends or is "
+            "deleted (concurrencyPolicy: Forbid). That Job keeps its own copy of the template"
+        )
+        yield Difference(text, describe)
+
+
+def _idle_job(cluster: Cluster, job: Json, title: str, describe: str) -> Iterator[Difference]:
+    status = job.get("status", {})
+    has_verdict = any(condition["status"] == "True" for condition in _conditions_of(status))
+    if has_verdict or status.get("active") or job.get("spec", {}).get("suspend"):
+        return
+    active_s = max([_changed_s(job), *map(last_transition_s, cluster.owned_pods(job))])
+    yield Difference(f"{title} has not completed, and runs no Pod", describe, is_recent(active_s))
 
 
 def _replicas(cluster: Cluster, obj: Json, title: str, describe: str) -> Iterator[Difference]:
@@ -214,55 +236,43 @@ def _warnings(cluster: Cluster, obj: Json, title: str, describe: str) -> Iterato
 # -- Pods ----------------------------------------------------------------------------------------
 
 
-def _containers(pod: Json) -> Iterator[tuple[Json, Json]]:
-    """Yield the spec and the status of each container and init container that has a status."""
-    for kind in ("initContainer", "container"):
-        specs = {spec["name"]: spec for spec in pod["spec"].get(f"{kind}s") or ()}
-        for status in pod["status"].get(f"{kind}Statuses") or ():
-            yield specs[status["name"]], status
-
-
-def _started_s(status: Json) -> float:
-    return seconds_of(status["state"].get("running", {}).get("startedAt"))
-
-
-def has_just_restarted(status: Json) -> bool:
+def has_just_restarted(container: PodContainer) -> bool:
     """Return whether a Pod's container runs again after an exit, and is on probation."""
-    ended = status.get("lastState", {}).get("terminated")
-    if not (ended and "running" in status["state"]):
+    ended = container.last_termination
+    if not (ended and container.is_running):
         return False
     run_s = seconds_of(ended.get("finishedAt")) - seconds_of(ended.get("startedAt"))
-    return is_on_probation(_started_s(status), run_s, status["restartCount"])
+    return is_on_probation(container.started_s, run_s, container.restarts)
 
 
-def probe_failures(cluster: Cluster, pod: Json, spec: Json, status: Json) -> list[ProbeFailure]:
+def probe_failures(cluster: Cluster, pod: Json, container: PodContainer) -> list[ProbeFailure]:
     """Return the probes of a running container whose latest run has failed, the gravest first."""
-    if "running" not in status["state"]:
+    if not container.is_running:
         return []
     rows = cluster.probes(pod["metadata"]["uid"])
     if rows is None:
-        failures = list(_probe_failures_in_events(cluster, pod, spec, status))
+        failures = list(_probe_failures_in_events(cluster, pod, container))
     else:
-        failures = [ProbeFailure(**row) for row in rows if row["container"] == spec["name"]]
+        failures = [ProbeFailure(**row) for row in rows if row["container"] == container.name]
     return sorted(failures, key=lambda failure: (not failure.is_stopping, failure.kind))
 
 
 def _probe_failures_in_events(
-    cluster: Cluster, pod: Json, spec: Json, status: Json
+    cluster: Cluster, pod: Json, container: PodContainer
 ) -> Iterator[ProbeFailure]:
     """Yield what another cluster's events show. A kubelet records no success, and drops repeats."""
-    events = sorted(cluster.events_of(pod, spec["name"]), key=event_time_s)
-    events = [event for event in events if event_time_s(event) > _started_s(status)]
+    events = sorted(cluster.events_of(pod, container.name), key=event_time_s)
+    events = [event for event in events if event_time_s(event) > container.started_s]
     for kind in ("startup", "readiness", "liveness"):
-        probe, prefix = spec.get(f"{kind}Probe"), f"{kind.capitalize()} probe "
+        probe, prefix = container.spec.get(f"{kind}Probe"), f"{kind.capitalize()} probe "
         warnings = [event for event in events if event.get("message", "").startswith(prefix)]
-        if not (probe and warnings) or (kind == "startup" and status.get("started")):
+        if not (probe and warnings) or (kind == "startup" and container.status.get("started")):
             continue
         is_stopping = any(f"failed {kind} probe" in event.get("message", "") for event in events)
         is_fresh = time.time() - event_time_s(warnings[-1]) < 2 * probe.get("periodSeconds", 10)
-        is_failing = is_fresh if kind == "liveness" else not status["ready"]
+        is_failing = is_fresh if kind == "liveness" else not container.is_ready
         if is_stopping or is_failing:
-            yield ProbeFailure(spec["name"], kind, warnings[-1]["message"], False, is_stopping)
+            yield ProbeFailure(container.name, kind, warnings[-1]["message"], False, is_stopping)
 
 
 def is_refusal(message: str) -> bool:
@@ -270,12 +280,12 @@ def is_refusal(message: str) -> bool:
     return bool(re.search(r"probe errored|statuscode: 4|not found|HTTP response to HTTPS", message))
 
 
-def may_be_starting(failure: ProbeFailure, spec: Json, status: Json) -> bool:
+def may_be_starting(failure: ProbeFailure, container: PodContainer) -> bool:
     """Return whether a probe may fail only because its program has not finished starting."""
     if failure.has_passed or failure.is_stopping or is_refusal(failure.message):
         return False
-    delay_s = spec[f"{failure.kind}Probe"].get("initialDelaySeconds", 0)
-    return failure.kind == "startup" or is_recent(_started_s(status), delay_s)
+    delay_s = container.spec[f"{failure.kind}Probe"].get("initialDelaySeconds", 0)
+    return failure.kind == "startup" or is_recent(container.started_s, delay_s)
 
 
 def _pod(cluster: Cluster, pod: Json, describe: str) -> Iterator[Difference]:
@@ -285,14 +295,14 @@ def _pod(cluster: Cluster, pod: Json, describe: str) -> Iterator[Difference]:
         return
     if not is_ready(pod):
         yield Difference(f"Pod {name} {why_unready(pod)}", describe, _is_on_its_way(cluster, pod))
-    for spec, status in _containers(pod):
-        title = f"the container {spec['name']} of {name}"
-        for failure in probe_failures(cluster, pod, spec, status):
+    for container in containers_of(pod):
+        title = f"the {container.role} {container.name} of {name}"
+        for failure in probe_failures(cluster, pod, container):
             text = f"the latest {failure.kind} probe of {title} has not passed"
             text += f": {quoted(failure.message)}"
-            yield Difference(text, describe, may_be_starting(failure, spec, status))
-        if has_just_restarted(status):
-            text = f"{title} was restarted {ago(_started_s(status))}"
+            yield Difference(text, describe, may_be_starting(failure, container))
+        if has_just_restarted(container):
+            text = f"{title} was restarted {ago(container.started_s)}"
             yield Difference(text, describe, is_converging=True)
 
 
@@ -304,14 +314,13 @@ def _is_on_its_way(cluster: Cluster, pod: Json) -> bool:
     reasons = [event.get("reason") for event in events]
     is_pulling = "Pulling" in reasons[-1:] and "Failed" not in reasons
     began_s, allowance_s = last_transition_s(pod), 0
-    for spec, status in _containers(pod):
-        waiting = status["state"].get("waiting", {}).get("reason", "ContainerCreating")
-        has_failed = status["state"].get("terminated", {}).get("exitCode")
-        if has_failed or waiting not in ("ContainerCreating", "PodInitializing"):
+    for container in containers_of(pod):
+        is_held_up = container.waiting_reason not in ("", *STARTING_REASONS)
+        if is_held_up or container.termination.get("exitCode"):
             return False
-        began_s = max(began_s, _started_s(status))
-        delay_s = spec.get("readinessProbe", {}).get("initialDelaySeconds", 0)
-        if startup := spec.get("startupProbe"):
+        began_s = max(began_s, container.started_s)
+        delay_s = container.spec.get("readinessProbe", {}).get("initialDelaySeconds", 0)
+        if startup := container.spec.get("startupProbe"):
             delay_s += startup.get("initialDelaySeconds", 0)
             delay_s += startup["periodSeconds"] * startup["failureThreshold"]
         allowance_s = max(allowance_s, delay_s)

@@ -4,13 +4,25 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from datetime import datetime
 
 from labkit.base.kubeapi.pods import is_ready
 from labkit.base.types import Json
 from labkit.client.diagnosis.docker_facts import Container
 from labkit.client.diagnosis.file_facts import Files
-from labkit.client.diagnosis.findings import Finding, note
-from labkit.client.diagnosis.kube_facts import CLAIMS, Cluster, kubectl, name_of, namespace_of
+from labkit.client.diagnosis.findings import Finding, Severity
+from labkit.client.diagnosis.helm_hooks import hook_order
+from labkit.client.diagnosis.helm_releases import release_of
+from labkit.client.diagnosis.kube_facts import (
+    CLAIMS,
+    Cluster,
+    describe_command,
+    kubectl,
+    name_of,
+    namespace_of,
+    subject_of,
+)
+from labkit.client.diagnosis.kube_finding_kinds import KubeKind
 from labkit.client.diagnosis.logs import last_error
 from labkit.client.diagnosis.mentions import variables_of
 from labkit.client.diagnosis.model import alternatives, listed
@@ -33,11 +45,17 @@ def missing_references(cluster: Cluster, pod: Json) -> Iterator[Finding]:
             f"the namespace {namespace}"
         )
         namespaces = [namespace_of(obj) for obj in cluster.all(resource) if name_of(obj) == name]
-        if namespaces:
+        if order := hook_order(cluster, pod, _KINDS[resource], name):
+            text += f". {order}"
+        elif namespaces:
             text += f"; it cannot use the one in {listed(namespaces)}"
         else:
-            text += alternatives(name, map(name_of, cluster.all(resource, namespace)))
-        yield Finding(text, f"{kubectl(pod)} get {resource}")
+            others = [obj for obj in cluster.all(resource, namespace) if not release_of(obj)]
+            text += alternatives(name, map(name_of, others))
+        # A Pod that is ready needs it only for its next start.
+        severity = Severity.NOTE if is_ready(pod) else Severity.FAULT
+        command = f"{kubectl(pod)} get {resource}"
+        yield subject_of(pod).finding(severity, KubeKind.MISSING_REFERENCE, text, command)
 
 
 def _referenced_variables(cluster: Cluster, pod: Json, spec: Json) -> dict[str, tuple[str, str]]:
@@ -69,19 +87,21 @@ def variable_findings(
 ) -> Iterator[Finding]:
     """Yield the variables that have changed at their origin, or look mistaken. Values stay out."""
     title, stale = f"Pod {name_of(pod)}", dict[str, list[str]]()
-    printenv = f"{kubectl(pod)} exec {name_of(pod)} -c {spec['name']} -- printenv"
+    subject, describe = subject_of(pod), describe_command(pod)
     referenced = _referenced_variables(cluster, pod, spec)
     for name, (origin, value) in referenced.items():
         if container.is_live and container.variables.get(name) != value:
             stale.setdefault(origin, []).append(name)
         elif origin.startswith("Secret") and value.endswith("\n") and value.count("\n") == 1:
-            yield note(
+            yield subject.note(
+                KubeKind.ODD_VARIABLE,
                 f"in {title}, the value of {name} from {origin} ends with a newline, as `echo` "
                 "without `-n` adds one",
                 f"{kubectl(pod)} describe {origin.lower()}",
             )
         elif "." in name and "=" in value:
-            yield note(
+            yield subject.note(
+                KubeKind.ODD_VARIABLE,
                 f"{title} gets the whole key {name} of {origin} as one variable: "
                 "`--from-env-file` makes a key of each line, and `--from-file` does not",
                 f"{kubectl(pod)} describe {origin.lower()}",
@@ -89,14 +109,18 @@ def variable_findings(
     for origin, names in stale.items():
         has_owner = pod["metadata"].get("ownerReferences")
         remedy = "`kubectl rollout restart` its workload" if has_owner else "create the Pod again"
-        yield Finding(
+        # A plain `printenv` would print every secret of the container.
+        printenv = f"{kubectl(pod)} exec {name_of(pod)} -c {spec['name']} -- printenv {names[0]}"
+        yield subject.fault(
+            KubeKind.STALE_VARIABLE,
             f"{title} still has its old environment: {listed(names)} changed in {origin} after its "
             f"start, and variables are set only then: {remedy}",
-            printenv,
+            describe if origin.startswith("Secret") else printenv,
         )
     for name, (origin, value) in _referenced_variables(cluster, pod, {**spec, "env": []}).items():
         if name not in referenced and container.variables.get(name) != value:
-            yield note(f"in {title}, an entry of `env` overrides {name} of {origin}", printenv)
+            text = f"in {title}, an entry of `env` overrides {name} of {origin}"
+            yield subject.note(KubeKind.ODD_VARIABLE, text, describe)
 
 
 def unexpanded_references(pod: Json, spec: Json, container: Container) -> Iterator[Finding]:
@@ -108,11 +132,12 @@ def unexpanded_references(pod: Json, spec: Json, container: Container) -> Iterat
         for later in entries[position + 1 :]:
             reference = f"$({later['name']})"
             if reference in written and reference in received:
-                yield Finding(
+                yield subject_of(pod).fault(
+                    KubeKind.UNEXPANDED_VARIABLE,
                     f"in Pod {name_of(pod)}, {entry['name']} contains the text {reference}, not "
                     "its value. Only variables that are defined earlier are expanded: move "
                     f"{later['name']} above it in `env`",
-                    f"{kubectl(pod)} describe pod {name_of(pod)}",
+                    describe_command(pod),
                 )
 
 
@@ -132,12 +157,14 @@ def service_link_findings(
         if is_logged or name in defaults:
             service = name.removesuffix("_PORT").lower().replace("_", "-")
             effect = "the log has that value" if is_logged else "that replaces the image’s value"
-            yield Finding(
+            is_harmful = name in defaults or not is_ready(pod) or last_error(log)
+            yield subject_of(pod).finding(
+                Severity.FAULT if is_harmful else Severity.NOTE,
+                KubeKind.SERVICE_LINK,
                 f"in Pod {name_of(pod)}, Kubernetes has set {name}={value}, because a Service is "
                 f"named {service}, and {effect}. If the program expects a port number, set {name} "
                 "in `env`, or `enableServiceLinks: false`",
                 f"{kubectl(pod)} get service {service}",
-                name in defaults or not is_ready(pod) or bool(last_error(log)),
             )
 
 
@@ -147,6 +174,17 @@ def secrets_of(cluster: Cluster, namespace: str) -> Iterator[str]:
         for key, encoded in (secret.get("data") or {}).items():
             yield encoded
             yield (text_of("secrets", secret, key) or b"").decode(errors="replace")
+
+
+def certificate_expiry(secret: Json) -> datetime | None:
+    """Return when the certificate in a TLS Secret expires, or None if it cannot be read."""
+    from cryptography.x509 import load_pem_x509_certificate
+
+    try:
+        text = text_of("secrets", secret, "tls.crt") or b""
+        return load_pem_x509_certificate(text).not_valid_after_utc
+    except ValueError:
+        return None
 
 
 def pod_filesystem(pod: Json, spec: Json, container: Container, files: Files) -> Filesystem:

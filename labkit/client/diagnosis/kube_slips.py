@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from labkit.base.kubeapi.label_selector import matches
 from labkit.base.types import Json
-from labkit.client.diagnosis.findings import Finding, doubt
+from labkit.client.diagnosis.findings import Finding
 from labkit.client.diagnosis.kube_facts import (
     BUDGETS,
     WORKLOADS,
@@ -16,7 +16,9 @@ from labkit.client.diagnosis.kube_facts import (
     labels_of,
     name_of,
     namespace_of,
+    subject_of,
 )
+from labkit.client.diagnosis.kube_finding_kinds import KubeKind
 from labkit.client.diagnosis.model import listed
 from labkit.client.diagnosis.mounts import Filesystem
 from labkit.cluster.kube.ingress.annotations import annotation_of
@@ -46,7 +48,9 @@ def ingress_rewrites(ingress: Json) -> Iterator[Finding]:
             is_single = entry.get("pathType") == "Exact" or path.endswith("$")
             if group > groups:
                 text = f"uses group {group}, which the path {path} lacks, so ${group} is empty"
-                yield doubt(f"{lead} {text} in every request there", _show(ingress))
+                yield subject_of(ingress).doubt(
+                    KubeKind.ROUTE_PATH, f"{lead} {text} in every request there", _show(ingress)
+                )
             elif "$" not in target and not is_single:
                 text = f"replaces the whole path: every request below {path} arrives as {target}"
                 remedy = "capture it in the path, as in `/api(/|$)(.*)`, and rewrite to `/$2`"
@@ -54,7 +58,11 @@ def ingress_rewrites(ingress: Json) -> Iterator[Finding]:
                     remedy = f"add the path’s group, `${groups}`, to the target"
                 elif path == target:
                     remedy = "put this path in an Ingress without that annotation"
-                yield doubt(f"{lead} {text}. To keep the rest, {remedy}", _show(ingress))
+                yield subject_of(ingress).doubt(
+                    KubeKind.ROUTE_PATH,
+                    f"{lead} {text}. To keep the rest, {remedy}",
+                    _show(ingress),
+                )
 
 
 def route_rewrites(route: Json) -> Iterator[Finding]:
@@ -65,7 +73,8 @@ def route_rewrites(route: Json) -> Iterator[Finding]:
         for entry in rule.get("filters") or ():
             target = entry.get("urlRewrite", {}).get("path", {}).get("replaceFullPath")
             if prefixes and target:
-                yield doubt(
+                yield subject_of(route).doubt(
+                    KubeKind.ROUTE_PATH,
                     f"HTTPRoute {name_of(route)} passes every request below {listed(prefixes)} on "
                     f"as {target} (ReplaceFullPath). ReplacePrefixMatch keeps the rest of the path",
                     _show(route),
@@ -85,7 +94,8 @@ def empty_selection(cluster: Cluster, resource: str, obj: Json) -> Iterator[Find
             owner = workload["spec"].get("jobTemplate", workload)
             candidates.append(owner["spec"]["template"])
     if selector != {} and not any(matches(selector, labels_of(item)) for item in candidates):
-        yield doubt(
+        yield subject_of(obj).doubt(
+            KubeKind.SELECTS_NO_POD,
             f"{obj['kind']} {name_of(obj)} selects no Pod in the namespace {namespace}, so it has "
             "no effect: compare its selector with the Pods’ labels",
             f"{_show(obj)}; {kubectl(obj)} get pods --show-labels",
@@ -95,19 +105,22 @@ def empty_selection(cluster: Cluster, resource: str, obj: Json) -> Iterator[Find
 def pod_slips(cluster: Cluster, pod: Json) -> Iterator[Finding]:
     """Yield the volumes and hooks of a Pod that cannot work as they are written."""
     spec, mounts = pod["spec"], []
-    for container in (*spec.get("initContainers", ()), *spec["containers"]):
+    others = [*spec.get("initContainers", ()), *spec.get("ephemeralContainers", ())]
+    for container in (*others, *spec["containers"]):
         mounts += [*container.get("volumeMounts", ()), *container.get("volumeDevices", ())]
         yield from _endless_hook(pod, container)
     for volume in spec.get("volumes") or ():
         uses = [mount for mount in mounts if mount["name"] == volume["name"]]
         if not uses and "emptyDir" not in volume:
             text = f"no container of Pod {name_of(pod)} has its volume {volume['name']}"
-            yield doubt(f"{text} in `volumeMounts`, so nothing reads or writes it", _show(pod))
+            text += " in `volumeMounts`, so nothing reads or writes it"
+            yield subject_of(pod).doubt(KubeKind.UNUSED_VOLUME, text, _show(pod))
         files = _files_of(cluster, pod, volume)
         for mount in uses:
             path = mount.get("subPath", "").removeprefix("./").partition("/")[0]
             if path not in ("", ".") and files is not None and path not in files:
-                yield Finding(
+                yield subject_of(pod).fault(
+                    KubeKind.WRONG_SUB_PATH,
                     f"in Pod {name_of(pod)}, the subPath {mount['subPath']} names no file of the "
                     f"volume {volume['name']}, which has {listed(files)}. A container then gets an "
                     f"empty directory at {mount['mountPath']}",
@@ -126,13 +139,14 @@ def _files_of(cluster: Cluster, pod: Json, volume: Json) -> list[str] | None:
     return None
 
 
-def unused_claim(filesystem: Filesystem) -> Iterator[Finding]:
+def unused_claim(pod: Json, filesystem: Filesystem) -> Iterator[Finding]:
     """Yield a claim that stays empty, while nothing is mounted where the image keeps its data."""
     files, declared = filesystem.files, filesystem.container.config.get("Volumes") or ()
     uncovered = [path for path in declared if not files.mount_at(path)]
     for mount in files.empty_mounts():
         if uncovered and mount.source.startswith("persistentVolumeClaim "):
-            yield doubt(
+            yield subject_of(pod).doubt(
+                KubeKind.UNUSED_VOLUME,
                 f"in {filesystem.name}, {mount} is empty. The image declares {listed(uncovered)} "
                 "as a volume. If the program writes there, that is lost with the container: check "
                 "the mountPath",
@@ -147,7 +161,8 @@ def _endless_hook(pod: Json, container: Json) -> Iterator[Finding]:
     sleep_s = int(sleep[1]) if sleep else hook.get("sleep", {}).get("seconds")
     grace_s = pod["spec"].get("terminationGracePeriodSeconds", 30)
     if sleep_s and sleep_s >= grace_s:
-        yield doubt(
+        yield subject_of(pod).doubt(
+            KubeKind.PRE_STOP_HOOK,
             f"the preStop hook of {container['name']} in Pod {name_of(pod)} sleeps for {sleep_s} "
             f"s, which uses up its terminationGracePeriodSeconds, {grace_s}. The program then has "
             "at most 2 s to finish its requests",

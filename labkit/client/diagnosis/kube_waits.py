@@ -9,17 +9,26 @@ from labkit.base.kubeapi.conditions import condition
 from labkit.base.kubeapi.pods import has_ended, is_built_in, is_ready, is_terminating, node_of
 from labkit.base.kubeapi.quantity import millis
 from labkit.base.types import Json
-from labkit.client.diagnosis.findings import Finding, doubt, note, quoted, unix_time
+from labkit.client.diagnosis.findings import (
+    Finding,
+    Severity,
+    quoted,
+    unix_time,
+)
 from labkit.client.diagnosis.kube_facts import (
     BUDGETS,
     CLAIMS,
     Cluster,
+    describe_command,
     kubectl,
     label_text,
     labels_of,
     name_of,
     namespace_of,
+    subject_of,
 )
+from labkit.client.diagnosis.kube_finding_kinds import KubeKind
+from labkit.client.diagnosis.kube_messages import explain_refusal
 from labkit.client.diagnosis.model import listed
 from labkit.cluster.kube import volumes
 from labkit.cluster.kube.scheduler.node_info import pod_requests
@@ -46,13 +55,13 @@ def last_warning(cluster: Cluster, obj: Json, *reasons: str) -> str:
 def unscheduled(cluster: Cluster, pod: Json) -> Iterator[Finding]:
     """Yield why the scheduler has given a Pod no node."""
     name, spec, nodes = name_of(pod), pod["spec"], cluster.all("nodes")
-    describe = f"{kubectl(pod)} describe pod {name}"
+    subject, describe = subject_of(pod), describe_command(pod)
     message = condition_message(pod, "PodScheduled", "False").partition(" preemption:")[0]
     if not message:
         scheduler = spec.get("schedulerName", "default-scheduler")
         text = f"Pod {name} is Pending, and its scheduler, {scheduler}, has not looked at it"
-        is_default = scheduler == "default-scheduler"
-        yield Finding(text, describe, not is_default, is_default)
+        severity = Severity.UNSETTLED if scheduler == "default-scheduler" else Severity.FAULT
+        yield subject.finding(severity, KubeKind.UNSCHEDULED, text, describe)
         return
     facts = [
         _shortage(cluster, pod, resource)
@@ -65,13 +74,13 @@ def unscheduled(cluster: Cluster, pod: Json) -> Iterator[Finding]:
                 facts.append(f"no node has the label {key}={value} of its nodeSelector")
     for node in nodes[:10]:
         if "were unschedulable" in message and node["spec"].get("unschedulable"):
-            facts.append(f"{name_of(node)} is cordoned")
+            facts.append(f"{name_of(node)} is cordoned, which `kubectl uncordon` undoes")
         elif "untolerated taint" in message and node["spec"].get("taints"):
             taints = listed(
                 f"{taint['key']}={taint.get('value', '')}:{taint['effect']}".replace("=:", ":")
                 for taint in node["spec"]["taints"]
             )
-            facts.append(f"{name_of(node)} has the taint {taints}")
+            facts.append(f"{name_of(node)} has the taint {taints}, which needs a toleration")
     if gates := spec.get("schedulingGates"):
         facts.append(
             f"it waits until {listed(gate['name'] for gate in gates)} is removed from them"
@@ -79,7 +88,8 @@ def unscheduled(cluster: Cluster, pod: Json) -> Iterator[Finding]:
     if "free ports" in message:
         facts.append("a hostPort allows one such Pod on each node")
     text = "; ".join([f"Pod {name} is Pending, and the scheduler says {quoted(message)}", *facts])
-    yield Finding(text, f"{describe}; kubectl describe nodes" if facts else describe)
+    command = f"{describe}; kubectl describe nodes" if facts else describe
+    yield subject.fault(KubeKind.UNSCHEDULED, text, command)
 
 
 def _shortage(cluster: Cluster, pod: Json, resource: str) -> str:
@@ -141,79 +151,122 @@ def unbound_claim(cluster: Cluster, claim: Json) -> Iterator[Finding]:
             holder = volume["spec"].get("claimRef", {}).get("name")
             offers.append((False, f"{lead_in} is {state}, and its claimRef names {holder}"))
     text = "; ".join([f"{lead}: {cause}", *(offer for _, offer in sorted(offers)[:3])])
-    yield Finding(text, f"{command}; kubectl get storageclass,pv", not is_delayed)
+    severity = Severity.NOTE if is_delayed else Severity.FAULT
+    command += "; kubectl get storageclass,pv"
+    yield subject_of(claim).finding(severity, KubeKind.UNBOUND_CLAIM, text, command)
 
 
 def stuck_deletion(cluster: Cluster, resource: str, obj: Json, title: str) -> Iterator[Finding]:
     """Yield what the deletion of an object waits for."""
     metadata = obj["metadata"]
-    command = f"{kubectl(obj)} get {resource} {name_of(obj)} -o yaml"
     is_overdue = time.time() - unix_time(metadata["deletionTimestamp"]) > _GRACE_S
+    severity = Severity.FAULT if is_overdue else Severity.UNSETTLED
+    command = describe_command(obj)
     if resource == CLAIMS and (users := claim_users(cluster, obj)):
-        yield Finding(f"{title} is Terminating for as long as Pod {listed(users)} uses it", command)
+        severity = Severity.FAULT
+        text = f"{title} is Terminating for as long as Pod {listed(users)} uses it"
     elif finalizers := metadata.get("finalizers"):
         text = f"{title} is Terminating until its finalizers are removed: {listed(finalizers)}"
-        yield Finding(text, command, is_overdue, not is_overdue)
-    elif message := condition_message(obj, "NamespaceFinalizersRemaining", "True"):
-        yield Finding(
-            f"{title} is Terminating: {quoted(message)}", command, is_overdue, not is_overdue
+        # The whole object would show a Secret's values.
+        command = (
+            f"{kubectl(obj)} get {resource} {name_of(obj)} -o jsonpath={{.metadata.finalizers}}"
         )
+    elif message := condition_message(obj, "NamespaceFinalizersRemaining", "True"):
+        text = f"{title} is Terminating: {quoted(message)}"
     elif resource == "pods":
         text = f"{title} is Terminating, until its node reports that its processes have ended"
-        yield Finding(text, command, is_overdue, not is_overdue)
+    else:
+        return
+    yield subject_of(obj).finding(severity, KubeKind.DELETION_WAITS, text, command)
 
 
-def stuck_workload(cluster: Cluster, workload: Json, kind: str) -> Iterator[Finding]:
+def old_replicas(workload: Json) -> int:
+    """Return how many Pods of a workload have an earlier template."""
+    if workload["kind"] in ("ReplicaSet", "ReplicationController"):
+        return 0
+    status = workload.get("status", {})
+    total = status.get("replicas", status.get("currentNumberScheduled", 0))
+    return int(total - status.get("updatedReplicas", status.get("updatedNumberScheduled", 0)))
+
+
+def refusal_remedy(workload: Json, message: str) -> str:
+    """Return the end of a sentence on why a workload's controller may not create a Pod, or ""."""
+    advice = explain_refusal(message)
+    return f". See {advice.replace('`kubectl', f'`{kubectl(workload)}')}" if advice else ""
+
+
+def stuck_workload(cluster: Cluster, workload: Json) -> Iterator[Finding]:
     """Yield why a workload's controller does not create or replace Pods."""
-    spec, status = workload["spec"], workload.get("status", {})
-    title = f"{kind} {name_of(workload)}"
-    command = f"{kubectl(workload)} describe {kind.lower()} {name_of(workload)}"
-    desired = spec.get("replicas", status.get("desiredNumberScheduled", 0))
-    updated = status.get("updatedReplicas", status.get("updatedNumberScheduled", 0))
+    spec, subject, command = workload["spec"], subject_of(workload), describe_command(workload)
+    title = f"{subject.kind} {subject.name}"
+    desired = spec.get("replicas", workload.get("status", {}).get("desiredNumberScheduled", 0))
     pods = [pod for pod in cluster.owned_pods(workload) if not has_ended(pod)]
-    old = 0
-    if kind not in ("ReplicaSet", "ReplicationController"):
-        old = status.get("replicas", status.get("currentNumberScheduled", 0)) - updated
     refusal = condition_message(workload, "ReplicaFailure", "True")
     if not refusal and len(pods) < desired and all(map(is_ready, pods)):
         refusal = last_warning(cluster, workload, "FailedCreate")
     service = spec.get("serviceName")
     if service and not cluster.view.get(f"services/{namespace_of(workload)}/{service}"):
         text = f"the Pods of {title} have no DNS names: its serviceName, {service}, is no Service"
-        yield note(text, f"{kubectl(workload)} get services")
-    strategy = spec.get("updateStrategy", {})
+        yield subject.note(KubeKind.MISSING_REFERENCE, text, f"{kubectl(workload)} get services")
     if refusal:
-        text = f"{title} cannot create a Pod: {quoted(refusal)}"
-        yield Finding(text, f"{kubectl(workload)} get events --field-selector reason=FailedCreate")
+        text = f"{title} cannot create a Pod: {quoted(refusal)}{refusal_remedy(workload, refusal)}"
+        events = f"{kubectl(workload)} get events --field-selector reason=FailedCreate"
+        yield subject.fault(KubeKind.POD_REFUSED, text, events)
     elif spec.get("paused"):
         text = f"the rollout of {title} is paused, so changes of its template reach no Pod"
-        yield Finding(f"{text} until `kubectl rollout resume`", command, old > 0 or not pods)
-    elif not desired and kind == "DaemonSet":
-        selector = label_text(spec["template"]["spec"].get("nodeSelector") or {})
-        text = f"no node fits its nodeSelector ({selector}), affinity and tolerations"
-        yield doubt(f"{title} has no Pods: {text}", "kubectl describe nodes")
+        text += " until `kubectl rollout resume`"
+        severity = Severity.FAULT if old_replicas(workload) > 0 or not pods else Severity.NOTE
+        yield subject.finding(severity, KubeKind.PAUSED, text, command)
     elif not desired:
-        yield note(f"{title} is scaled to 0 replicas", command)
-    elif old > 0 and strategy.get("type") == "OnDelete":
-        text = "its updateStrategy is OnDelete, so they stay until you delete them"
-        yield doubt(f"{title} has Pods of an old template: {text}", command)
-    elif old > 0 and (partition := strategy.get("rollingUpdate", {}).get("partition")):
-        text = f"keeps the old template below its partition, {partition}, until you lower that"
-        yield doubt(f"{title} {text}", command)
-    elif kind == "Deployment" and old > 0 and not all(map(node_of, pods)):
-        rolling = spec["strategy"].get("rollingUpdate", {})
+        yield _without_replicas(workload, title)
+    elif finding := _held_rollout(workload, pods, desired, title):
+        yield finding
+
+
+def _without_replicas(workload: Json, title: str) -> Finding:
+    subject = subject_of(workload)
+    if subject.kind != "DaemonSet":
+        text = f"{title} is scaled to 0 replicas"
+        return subject.note(KubeKind.NO_REPLICAS, text, describe_command(workload))
+    selector = label_text(workload["spec"]["template"]["spec"].get("nodeSelector") or {})
+    text = (
+        f"{title} has no Pods: no node fits its nodeSelector ({selector}), affinity and tolerations"
+    )
+    return subject.doubt(KubeKind.NO_REPLICAS, text, "kubectl describe nodes")
+
+
+def _held_rollout(workload: Json, pods: Sequence[Json], desired: int, title: str) -> Finding | None:
+    """Return the setting for which a controller leaves Pods as they are, or None."""
+    spec, subject, has_old = workload["spec"], subject_of(workload), old_replicas(workload) > 0
+    strategy = spec.get("updateStrategy") or spec.get("strategy") or {}
+    rolling, severity = strategy.get("rollingUpdate", {}), Severity.DOUBT
+    if has_old and strategy.get("type") == "OnDelete":
+        text = (
+            f"{title} has Pods of an old template: its updateStrategy is OnDelete, so they stay "
+            "until you delete them"
+        )
+    elif has_old and (partition := rolling.get("partition")):
+        text = (
+            f"{title} keeps the old template below its partition, {partition}, until you lower that"
+        )
+    elif subject.kind == "Deployment" and has_old and rolling and not all(map(node_of, pods)):
+        severity = Severity.NOTE
         text = (
             f"{title} removes an old Pod only within maxUnavailable, which is "
             f"{rolling.get('maxUnavailable', 0)} of {desired}, rounded down. If the new Pod needs "
             "an old one’s place, raise that"
         )
-        if rolling:
-            yield note(text, command)
-    elif kind == "StatefulSet" and (blocking := _unready_old_pods(workload, pods)):
-        text = f"{blocking[0]} still has an earlier template, and {title} waits even for an old Pod"
-        yield doubt(f"{text} to be ready. If it cannot become so, delete that Pod", command)
+    elif subject.kind == "StatefulSet" and (blocking := _unready_old_pods(workload, pods)):
+        text = (
+            f"{blocking[0]} still has an earlier template, and {title} waits even for an old Pod "
+            "to be ready. If it cannot become so, delete that Pod"
+        )
     elif len(pods) < desired and spec.get("podManagementPolicy") == "OrderedReady":
-        yield note(f"{title} creates each Pod only when the one before it is ready", command)
+        severity = Severity.NOTE
+        text = f"{title} creates each Pod only when the one before it is ready"
+    else:
+        return None
+    return subject.finding(severity, KubeKind.ROLLOUT_HELD, text, describe_command(workload))
 
 
 def _unready_old_pods(stateful_set: Json, pods: Sequence[Json]) -> list[str]:
@@ -231,7 +284,8 @@ def refused_drain(cluster: Cluster, node: Json) -> Iterator[Finding]:
         on_node = [pod for pod in covered if node_of(pod) == name_of(node)]
         held = [name_of(pod) for pod in on_node if is_ready(pod) and not is_terminating(pod)]
         if held and not status.get("disruptionsAllowed"):
-            yield doubt(
+            yield subject_of(node).doubt(
+                KubeKind.EVICTION_REFUSED,
                 f"a drain of {name_of(node)} cannot evict {listed(held)}: PodDisruptionBudget "
                 f"{name_of(budget)} requires {status.get('desiredHealthy', 0)} of its Pods to be "
                 f"ready, and has {status.get('currentHealthy', 0)}. It needs another ready replica "

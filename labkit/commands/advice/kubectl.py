@@ -6,22 +6,26 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Sequence
+from contextlib import closing
+from functools import partial
 from itertools import takewhile
 from shlex import join, quote
 
+from labkit.records.help_policy import Help, HelpPolicy
+from labkit.client.selection import Selection
+from labkit.client.diagnosis.patterns import closest, first_match
+from labkit.commands.explain import RuleGuard
+from labkit.client.diagnosis.collect import Facts
+from labkit.client.targets.selection import selected_cluster
+from labkit.commands.advice.kube_objects import advice_on_pod
 from labkit.base.kubeapi.gateway_api import GATEWAY_RESOURCES, INSTALL_HINT
 from labkit.client.diagnosis.mentions import may_name_destination, variables_of
 from labkit.client.diagnosis.practice import is_in_incident
-from labkit.commands.advice import RuleGuard
 from labkit.commands.advice.connections import explain_pod_connection, explain_removed_pod
-from labkit.commands.advice.messages import first_match
-from labkit.commands.advice.pod_endings import explain_crash, explain_kill
-from labkit.commands.advice.pods import explain_pod
-from labkit.commands.advice.processes import Process, explain_failure, missing_program
+from labkit.client.diagnosis.processes import Process, explain_failure, missing_program
 from labkit.commands.advice.typed_line import (
     TypedLine,
     advise_on_syntax,
-    closest,
     explain_missing_file,
 )
 
@@ -55,6 +59,7 @@ _MESSAGES: tuple[tuple[str, str], ...] = (
     (r"^create: .*unknown flag: --env", "create it first, then `%kubectl set env deployment/NAME KEY=VALUE`"),
     (r'^create: .*"image" not set', "name the image with `--image IMAGE`"),
     (r"couldn't find port via --port", "its containers declare no port, so name the Service’s: `--port 80`"),
+    (r'^create[\s\S]*?(?:namespaces|persistentvolumeclaims|persistentvolumes) "(\S+)" already exists', "this command only creates: use {0} as it is, or change it with `apply` or `edit`. Deleting it would delete what it holds"),
     (r'^(?:create|run|expose)[\s\S]*?(\w+)\S* "(\S+)" already exists', "this command only creates: change {1} with `apply`, `set` or `edit`, or `%kubectl delete {0} {1}` first"),
     (r"^scale: .*could not find the requested resource", "only a Deployment, ReplicaSet or StatefulSet has replicas to scale"),
     (r"no rollout history found|unable to find specified revision", "there is no such earlier revision: only a change to the Pod template makes one, as `rollout history` shows"),
@@ -74,18 +79,20 @@ _MESSAGES: tuple[tuple[str, str], ...] = (
 # The same, for errors that tell more about the cluster than about the line.
 _REFUSALS = (
     (r"does not have a service port (\d+)", "in `LOCAL:REMOTE`, the second number must be a `port` of the Service, and {0} is none"),
+    (r'User "(\S+)" cannot (\w+) resource "(\S+)".* at the cluster scope', "no role that is bound to {0} allows {1} on {2} in the whole cluster. If one namespace will not do, it needs a ClusterRole with just that rule, and a ClusterRoleBinding"),
     (r'User "(\S+)" cannot (\w+) resource "(\S+)"', "no role that is bound to {0} allows {1} on {2} there: it needs a Role and a RoleBinding"),
 )  # fmt: skip
 
 
-def explain_error(line: TypedLine, error: str, kubectl: _Kubectl) -> str | None:
+def explain_error(line: TypedLine, error: str, kubectl: _Kubectl, selection: Selection) -> str | None:
     """Return advice for a line that printed `error`."""
     messages = _MESSAGES
     rules: list[Callable[[TypedLine, str, _Kubectl], str | None]]
     rules = [_unknown_kind, _mistyped_object, _missing_container, _typed_program]
-    if not is_in_incident():
+    if selection.help.allows(Help.DIAGNOSIS):
         messages += _REFUSALS
-        rules = [_unknown_kind, _missing_object, _missing_container, _process, _stopped_pod]
+        rules = [_unknown_kind, _missing_object, _missing_container]
+        rules += [partial(_process, selection), partial(_stopped_pod, selection)]
     advice = _missing_word(line, error) or first_match(messages, f"{line.verb}: {error}")
     advice = advice or advise_on_syntax(line, error, _SYNONYMS) or _operands(line, error)
     # The line's own target may be another cluster, about which this one says nothing.
@@ -97,19 +104,20 @@ def explain_error(line: TypedLine, error: str, kubectl: _Kubectl) -> str | None:
     return advice
 
 
-def explain_output(line: TypedLine, output: str, kubectl: _Kubectl) -> str | None:
+def explain_output(line: TypedLine, output: str, kubectl: _Kubectl, selection: Selection) -> str | None:
     """Return a remark on a line that succeeded, or None."""
     if _OTHER_TARGET.search(line.text):
         return None
     with RuleGuard():
         if line.verb.startswith(("run", "create")) and "--" in line.args:
             return _option_after_dashes(line)
-        if line.verb == "logs" and not is_in_incident():
-            return _logged_connection(line, output) or _stopped_pod(line, output, kubectl)
+        if line.verb == "logs":
+            connection = _logged_connection(selection, line, output)
+            return connection or _stopped_pod(selection, line, output, kubectl)
         if empty := re.search(r"No resources found in (\S+) namespace", output):
             names = re.findall(r"/(\S+)", kubectl(["get", "namespaces", "-o", "name"]))
             if names and empty[1] not in names:
-                if is_in_incident():
+                if not selection.help.allows(Help.DIAGNOSIS):
                     return f"there is no namespace {empty[1]}: `%kubectl get namespaces` lists them"
                 return f"there is no namespace {empty[1]}; the cluster has {', '.join(names[:10])}"
     return None
@@ -126,7 +134,7 @@ def _namespace(line: TypedLine) -> list[str]:
     return ["-n", name] if name else []
 
 
-def _stopped_pod(line: TypedLine, output: str, kubectl: _Kubectl) -> str | None:
+def _stopped_pod(selection: Selection, line: TypedLine, output: str, kubectl: _Kubectl) -> str | None:
     if line.verb not in ("logs", "exec", "port-forward") or "command terminated" in output:
         return None
     if not line.operands:  # a selector chose the Pods
@@ -142,28 +150,30 @@ def _stopped_pod(line: TypedLine, output: str, kubectl: _Kubectl) -> str | None:
         items = json.loads(pods or "{}").get("items", [])
         if len(items) != 1:  # of several, the line's Pod is not known
             return None
-        obj = items[0]
+        obj = {"kind": "Pod", **items[0]}
     if "completed pod" in output:
         return "exec needs a running container, and this Pod has ended: its output is in `logs`"
+    cluster = selected_cluster(selection)
+    if cluster is None:
+        return None
+    has_read_log = line.verb == "logs" and bool(output.strip())
+    with closing(cluster.client):
+        advice = advice_on_pod(cluster.client, obj, has_read_log=has_read_log)
+    if not advice and re.search("is waiting to start: (ContainerCreating|PodInitializing)", output):
+        return "the Pod has not started yet: `describe` shows why"
+    return advice and advice.replace("`kubectl ", "`%kubectl ")
 
-    def read(path: str) -> str:
-        return kubectl(["get", "--raw", path])
 
-    advice = explain_kill(obj, read) or explain_pod(obj, output)
-    if not advice and (line.verb != "logs" or not output.strip()):
-        advice = explain_crash(obj, read)
-    return advice and advice.replace("`kubectl ", f"`{' '.join(['%kubectl', *_namespace(line)])} ")
-
-
-def _process(line: TypedLine, error: str, _: _Kubectl) -> str | None:
+def _process(selection: Selection, line: TypedLine, error: str, _: _Kubectl) -> str | None:
     """Explain the failure of a command in a Pod."""
     is_refused = re.search(r"(?m)^(error: |Error from server|The Pod )", error)
     has_run = re.search("terminated|OCI runtime", error) or (line.verb == "run" and not is_refused)
     if line.verb not in ("exec", "run") or not has_run:
         return None
     name, *argv = line.operands
-    if advice := explain_failure(Process(argv, error)):
-        return advice
+    with Facts() as facts:
+        if advice := explain_failure(Process(argv, error, offline_managers=facts.offline_managers)):
+            return advice
     namespace, command = "".join(_namespace(line)[1:]), " ".join(argv)
     if line.verb == "run" and line.flags.get("rm"):
         labels = variables_of((line.flags.get("labels") or f"run={name}").split(","))
@@ -179,7 +189,7 @@ def _typed_program(line: TypedLine, error: str, _: _Kubectl) -> str | None:
     return explain_failure(Process(line.operands[1:], error))
 
 
-def _logged_connection(line: TypedLine, log: str) -> str | None:
+def _logged_connection(selection: Selection, line: TypedLine, log: str) -> str | None:
     if not line.operands:  # a selector chose the Pods
         return None
     name = line.operands[0] if "/" in line.operands[0] else f"pod/{line.operands[0]}"

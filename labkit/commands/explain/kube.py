@@ -2,16 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from datetime import UTC, datetime
 
 from labkit.base.kubeapi.gateway_api import GATEWAY_CLASSES, GATEWAYS
-from labkit.base.kubeapi.label_selector import matches
+from labkit.base.kubeapi.pod_containers import (
+    containers_of,
+    serving_specs,
+)
 from labkit.base.kubeapi.pods import has_ended, is_ready, is_terminating, node_of
 from labkit.base.kubeapi.workloads import WORKLOADS as OWNING_RESOURCES
 from labkit.base.types import Json
 from labkit.client.diagnosis.collect import APPLICATION_RESOURCES, Facts
-from labkit.client.diagnosis.findings import Finding, Section, doubt, note, quoted, unsettled
+from labkit.client.diagnosis.findings import (
+    Finding,
+    Section,
+    quoted,
+)
 from labkit.client.diagnosis.health import is_recent
+from labkit.client.diagnosis.helm_hooks import hook_order
 from labkit.client.diagnosis.helm_releases import release_keys, release_of
 from labkit.client.diagnosis.kube_connection import Walk
 from labkit.client.diagnosis.kube_departed import (
@@ -23,29 +33,34 @@ from labkit.client.diagnosis.kube_departed import (
 from labkit.client.diagnosis.kube_facts import (
     WORKLOADS,
     Cluster,
+    describe_command,
     is_system,
     key_of,
     kubectl,
-    labels_of,
     name_of,
     namespace_of,
+    subject_of,
 )
-from labkit.client.diagnosis.kube_health import is_starting, last_transition_s, object_differences
+from labkit.client.diagnosis.kube_finding_kinds import KubeKind
+from labkit.client.diagnosis.kube_health import last_transition_s, object_differences
 from labkit.client.diagnosis.kube_kinds import resource_of
 from labkit.client.diagnosis.kube_routes import ingress_requests
+from labkit.client.diagnosis.kube_services import isolating_policies, port_findings
+from labkit.client.diagnosis.kube_settings import certificate_expiry
 from labkit.client.diagnosis.kube_slips import empty_selection, ingress_rewrites, route_rewrites
 from labkit.client.diagnosis.kube_waits import (
     condition_message,
     last_warning,
+    refusal_remedy,
     refused_drain,
     stuck_deletion,
     stuck_workload,
     unbound_claim,
 )
-from labkit.client.diagnosis.model import Destination, Diagnosis, alternatives, listed
+from labkit.client.diagnosis.model import Diagnosis, alternatives, listed
 from labkit.cluster.kube.ingress.routes import INGRESS_CLASS, is_managed_ingress
 from labkit.cluster.kube.network_policy import KIND as POLICIES
-from labkit.commands.advice import RuleGuard
+from labkit.commands.explain import RuleGuard
 from labkit.commands.explain.context import Context
 from labkit.commands.explain.pods import examine_pod
 from labkit.commands.explain.swarm import MACHINES
@@ -71,7 +86,7 @@ def top_level_keys(facts: Facts, namespace: str = "") -> Iterator[str]:
             if is_owned and not (is_terminating(obj) or is_system(obj)):
                 continue
             is_listed = is_active and not is_system(obj)
-            is_listed = is_listed or (resource == "nodes" and any(_node(obj, "")))
+            is_listed = is_listed or (resource == "nodes" and any(_node_conditions(obj)))
             if is_listed or _may_differ(cluster, resource, obj):
                 yield key_of(resource, obj)
     for warning in unowned_endings(cluster, namespace):
@@ -102,7 +117,6 @@ def examine_object(context: Context, cluster: Cluster, key: str) -> Section:
     section = Section(f"{kind} {name}", aspects=["state"])
     if "events" not in cluster.unreadable:
         section.aspects.append("events")
-    describe = f"{kubectl(obj)} describe {kind.lower()} {name}"
     if resource == "events" and obj in departed_warnings(cluster, namespace):
         section.title = f"removed Pod {obj['involvedObject']['name']}"
         section.findings.append(describe_warning(obj))
@@ -115,31 +129,12 @@ def examine_object(context: Context, cluster: Cluster, key: str) -> Section:
         section.needs += [f"nodes/{node_of(obj)}"] if kind == "Pod" else []
     elif kind == "Pod":
         examine_pod(context, cluster, obj, section)
-    elif resource in WORKLOADS or kind == "ReplicaSet":
-        section.findings += _workload(cluster, obj, section)
-    elif kind in ("Job", "CronJob"):
-        section.findings += _job(cluster, obj, section, describe)
     elif kind == "Service":
-        section.findings += _service(context, cluster, obj, section, describe)
-    elif kind == "Ingress":
-        section.findings += _ingress(cluster, obj, section, describe)
-    elif kind == "PersistentVolumeClaim":
-        section.findings += unbound_claim(cluster, obj)
-    elif kind == "Node":
-        section.needs = [MACHINES] if cluster.is_lab else []
-        section.findings += [*_node(obj, describe), *refused_drain(cluster, obj)]
+        section.findings += _service(context, cluster, obj, section)
     elif kind in ("ConfigMap", "Secret", "NetworkPolicy"):
         section.needs = _sample(cluster, cluster.pods_behind(resource, obj))
-    elif kind == "PodDisruptionBudget" and obj["status"].get("expectedPods"):
-        if not obj["status"].get("disruptionsAllowed"):
-            text = f"{section.title} allows no eviction now, so a drain would wait"
-            section.findings.append(note(text, describe))
-    elif kind == "Gateway":
-        section.findings += _gateway(cluster, obj, section)
-    elif kind == "HTTPRoute":
-        section.findings += [*_route(cluster, obj, section), *route_rewrites(obj)]
-    elif kind == "HorizontalPodAutoscaler":
-        section.findings += _autoscaler(cluster, obj, section)
+    elif kind in _RULES:
+        section.findings += _RULES[kind](cluster, obj, section)
     if kind in ("Ingress", "Gateway", "HTTPRoute") and not cluster.is_lab:
         section.unexamined.append("how this cluster’s own controller routes requests")
     if kind == "Namespace":
@@ -159,9 +154,9 @@ def _workload(cluster: Cluster, workload: Json, section: Section) -> Iterator[Fi
         pods = [pod for pod in pods if pod not in replaced]
         reasons = listed(pod["status"].get("reason", pod["status"]["phase"]) for pod in replaced)
         text = f"{section.title} has replaced {listed(map(name_of, replaced))} ({reasons})"
-        yield note(text, f"{kubectl(workload)} describe pod {name_of(replaced[0])}")
+        yield subject_of(workload).note(KubeKind.PODS_REPLACED, text, describe_command(replaced[0]))
     section.needs = _sample(cluster, pods)
-    yield from stuck_workload(cluster, workload, workload["kind"])
+    yield from stuck_workload(cluster, workload)
     yield from departed_pods(cluster, workload)
 
 
@@ -169,7 +164,8 @@ def _gateway(cluster: Cluster, gateway: Json, section: Section) -> Iterator[Find
     """Yield a missing class. No controller then writes a condition that would tell."""
     name, classes = gateway["spec"]["gatewayClassName"], cluster.all(GATEWAY_CLASSES)
     if cluster.is_lab and name not in map(name_of, classes):
-        yield Finding(
+        yield subject_of(gateway).fault(
+            KubeKind.UNSERVED,
             f"no controller serves {section.title}, because no GatewayClass {name} exists "
             f"(the classes: {listed(map(name_of, classes))})",
             "kubectl get gatewayclasses",
@@ -181,7 +177,7 @@ def _route(cluster: Cluster, route: Json, section: Section) -> Iterator[Finding]
     parents, command = route["spec"].get("parentRefs") or (), "kubectl get gateways -A"
     if not parents:
         text = f"{section.title} has no `parentRefs`, so no Gateway serves it"
-        yield Finding(text, f"{kubectl(route)} describe httproute {name_of(route)}")
+        yield subject_of(route).fault(KubeKind.UNSERVED, text, describe_command(route))
     for parent in parents:
         if parent.get("kind", "Gateway") != "Gateway" or GATEWAYS in cluster.unreadable:
             continue
@@ -191,11 +187,13 @@ def _route(cluster: Cluster, route: Json, section: Section) -> Iterator[Finding]
         if not cluster.view.get(key):
             names = map(name_of, cluster.all(GATEWAYS, namespace))
             text = f"{section.title} names Gateway {name}, which the namespace {namespace} lacks"
-            yield Finding(text + alternatives(name, names), command)
+            text += alternatives(name, names)
+            yield subject_of(route).fault(KubeKind.MISSING_REFERENCE, text, command)
     for rule in route["spec"].get("rules") or ():
         for backend in rule.get("backendRefs") or ():
             namespace = backend.get("namespace", namespace_of(route))
             section.needs.append(f"services/{namespace}/{backend['name']}")
+    yield from route_rewrites(route)
 
 
 def _autoscaler(cluster: Cluster, autoscaler: Json, section: Section) -> Iterator[Finding]:
@@ -213,153 +211,173 @@ def _autoscaler(cluster: Cluster, autoscaler: Json, section: Section) -> Iterato
         resource = metric.get("resource")
         if not (pods and resource and resource["target"]["type"] == "Utilization"):
             continue
-        for container in pods[0]["spec"]["containers"]:
+        for container in serving_specs(pods[0]["spec"]):
             if resource["name"] not in container.get("resources", {}).get("requests", {}):
-                yield Finding(
+                yield subject_of(autoscaler).fault(
+                    KubeKind.MISSING_REQUEST,
                     f"{section.title} measures {resource['name']} as a share of the request, and "
                     f"the container {container['name']} of {name_of(pods[0])} requests none: "
                     "set `resources.requests`",
-                    f"{kubectl(workload)} describe pod {name_of(pods[0])}",
+                    describe_command(pods[0]),
                 )
 
 
-def _node(node: Json, describe: str) -> Iterator[Finding]:
+def _node(cluster: Cluster, node: Json, section: Section) -> list[Finding]:
+    section.needs = [MACHINES] if cluster.is_lab else []
+    return [*_node_conditions(node), *refused_drain(cluster, node)]
+
+
+def _node_conditions(node: Json) -> Iterator[Finding]:
+    subject, title, describe = subject_of(node), f"node {name_of(node)}", describe_command(node)
     for status in ("False", "Unknown"):
         if message := condition_message(node, "Ready", status):
-            yield Finding(f"node {name_of(node)} is NotReady: {quoted(message)}", describe)
+            text = f"{title} is NotReady: {quoted(message)}"
+            yield subject.fault(KubeKind.NODE_DOWN, text, describe)
     for kind in ("MemoryPressure", "DiskPressure"):
         if condition_message(node, kind, "True"):
-            yield Finding(f"node {name_of(node)} has {kind}", describe)
+            yield subject.fault(KubeKind.NODE_PRESSURE, f"{title} has {kind}", describe)
     if node.get("spec", {}).get("unschedulable"):
-        yield note(f"node {name_of(node)} is cordoned, so it gets no new Pods", describe)
+        text = f"{title} is cordoned, so it gets no new Pods"
+        yield subject.note(KubeKind.CORDONED, text, describe)
 
 
-def _job(cluster: Cluster, job: Json, section: Section, describe: str) -> Iterator[Finding]:
+def _budget(_: Cluster, budget: Json, section: Section) -> Iterator[Finding]:
+    if budget["status"].get("expectedPods") and not budget["status"].get("disruptionsAllowed"):
+        text = f"{section.title} allows no eviction now, so a drain would wait"
+        yield subject_of(budget).note(KubeKind.EVICTION_REFUSED, text, describe_command(budget))
+
+
+def _suspension(job: Json, section: Section) -> Iterator[Finding]:
     if job["spec"].get("suspend"):
-        yield doubt(f"{section.title} is suspended, so it starts nothing", describe)
-    if "schedule" in job["spec"]:
-        jobs = cluster.owned("jobs.batch", job)
-        jobs.sort(key=lambda item: item["metadata"]["creationTimestamp"])
-        section.needs = [key_of("jobs.batch", item) for item in jobs[-1:]]
-        if not job.get("status", {}).get("lastScheduleTime"):
-            schedule = job["spec"]["schedule"]
-            yield note(f"{section.title} has not run yet; its schedule is `{schedule}`", describe)
-    elif not condition_message(job, "Complete", "True"):
-        pods = cluster.owned_pods(job)
-        section.needs = _sample(cluster, pods)
-        refusal = "" if pods else last_warning(cluster, job, "FailedCreate")
-        if message := condition_message(job, "Failed", "True") or refusal:
-            yield Finding(f"{section.title} does not complete: {quoted(message)}", describe)
-        restarts = job["spec"]["template"]["spec"].get("restartPolicy") == "OnFailure"
-        if "backoff limit" in message and restarts and not pods:
-            text = "With `restartPolicy: OnFailure`, a Job that gives up deletes it and its log"
-            yield note(f"{section.title} has no Pod. {text}; `Never` keeps them", describe)
-        yield from departed_pods(cluster, job)
-        for pod in pods[:1]:
-            statuses = pod["status"].get("containerStatuses") or ()
-            running = [status["name"] for status in statuses if "running" in status["state"]]
-            if running:
-                text = f"completes only when all its containers end, and {listed(running)} runs"
-                yield note(f"{section.title} {text}", describe)
+        text = f"{section.title} is suspended, so it starts nothing"
+        yield subject_of(job).doubt(KubeKind.PAUSED, text, describe_command(job))
+
+
+def _cron_job(cluster: Cluster, cron_job: Json, section: Section) -> Iterator[Finding]:
+    yield from _suspension(cron_job, section)
+    jobs = cluster.owned("jobs.batch", cron_job)
+    jobs.sort(key=lambda job: job["metadata"]["creationTimestamp"])
+    section.needs = [key_of("jobs.batch", job) for job in jobs[-1:]]
+    if not cron_job.get("status", {}).get("lastScheduleTime"):
+        text = f"{section.title} has not run yet; its schedule is `{cron_job['spec']['schedule']}`"
+        yield subject_of(cron_job).note(KubeKind.JOB_WAITS, text, describe_command(cron_job))
+
+
+def _job(cluster: Cluster, job: Json, section: Section) -> Iterator[Finding]:
+    yield from _suspension(job, section)
+    if condition_message(job, "Complete", "True"):
+        return
+    subject, describe, pods = subject_of(job), describe_command(job), cluster.owned_pods(job)
+    section.needs = _sample(cluster, pods)
+    refusal = "" if pods else last_warning(cluster, job, "FailedCreate")
+    if message := condition_message(job, "Failed", "True") or refusal:
+        text = f"{section.title} does not complete: {quoted(message)}{refusal_remedy(job, message)}"
+        account = re.search(r'serviceaccount "(\S+)" not found', message)
+        if account and (order := hook_order(cluster, job, "ServiceAccount", account[1])):
+            text += f". {order}"
+        yield subject.fault(KubeKind.JOB_FAILED, text, describe)
+    restarts = job["spec"]["template"]["spec"].get("restartPolicy") == "OnFailure"
+    if "backoff limit" in message and restarts and not pods:
+        text = (
+            f"{section.title} has no Pod. With `restartPolicy: OnFailure`, a Job that gives up "
+            "deletes it and its log; `Never` keeps them"
+        )
+        yield subject.note(KubeKind.JOB_FAILED, text, describe)
+    yield from departed_pods(cluster, job)
+    containers = containers_of(pods[0]) if pods else []
+    if running := [
+        item.name for item in containers if item.role == "container" and item.is_running
+    ]:
+        text = f"completes only when all its containers end, and {listed(running)} runs"
+        yield subject.note(KubeKind.JOB_WAITS, f"{section.title} {text}", describe)
 
 
 def _service(
-    context: Context, cluster: Cluster, service: Json, section: Section, describe: str
+    context: Context, cluster: Cluster, service: Json, section: Section
 ) -> Iterator[Finding]:
-    spec, namespace = service["spec"], namespace_of(service)
-    if spec["type"] == "ExternalName":
+    if service["spec"]["type"] == "ExternalName":
         return
     section.aspects += ["selectors", "endpoints"]
     pods = [pod for pod in cluster.pods_of(service) if not has_ended(pod)]
-    workloads = {}
-    for resource in WORKLOADS:
-        for workload in cluster.all(resource, namespace):
-            labels = labels_of(workload["spec"]["template"])
-            if spec.get("selector") and spec["selector"].items() <= labels.items():
-                workloads[key_of(resource, workload)] = workload
+    workloads = cluster.workloads_behind(service)
     section.needs = [*_sample(cluster, pods), *workloads]
-    failures = []
-    for port in spec.get("ports") or ():
-        to = Destination(name_of(service), port["port"], port["protocol"].lower())
-        path = Diagnosis("a client", to)
-        Walk(cluster, follows_routes=False).to_service(path, service, to)
-        failures.append(path.failure)
-        listener = next((hop for hop in path.hops if hop.name == "listener"), None)
-        if listener and listener.status == "unknown":
-            section.unexamined.append(
-                "whether anything listens at a Service’s targetPort, because the sockets "
-                "cannot be seen from here"
-            )
-            yield from _undeclared_target(service, port, pods, listener.command)
-        elif listener:
-            section.aspects.append("listening sockets")
-    is_off = workloads and all(item["spec"].get("replicas") == 0 for item in workloads.values())
-    is_early = bool(pods) and all(not is_ready(pod) and is_starting(cluster, pod) for pod in pods)
-    for hop in filter(None, failures):
-        if is_early and hop.name == "endpoints":
-            yield unsettled(hop.finding, hop.command)
-        # A headless Service only gives names, so its ports need not be in use.
-        elif spec.get("clusterIP") != "None" or hop.name == "endpoints":
-            yield Finding(hop.finding, hop.command, all(failures) and not is_off)
+    is_off = {workload["spec"].get("replicas") for workload in workloads.values()} == {0}
+    yield from port_findings(cluster, service, pods, section, is_off=is_off)
     if len(workloads) > 1:
         names = listed(map(name_of, workloads.values()))
-        yield note(f"{section.title} selects the Pods of several workloads: {names}", describe)
-    for policy in cluster.all(POLICIES, namespace):
-        rules = policy["spec"]
-        is_isolating = "Ingress" in rules["policyTypes"] and {} not in rules.get("ingress", ())
-        is_shown = is_isolating and (context.is_detailed or not rules.get("ingress"))
-        if is_shown and pods and matches(rules["podSelector"], labels_of(pods[0])):
-            yield note(
-                f"NetworkPolicy {name_of(policy)} isolates the Pods of {section.title}: they "
-                "accept only what the ingress rule of some policy allows",
-                f"{kubectl(service)} describe networkpolicies",
-            )
+        text = f"{section.title} selects the Pods of several workloads: {names}"
+        yield subject_of(service).note(KubeKind.SEVERAL_WORKLOADS, text, describe_command(service))
+    yield from isolating_policies(cluster, service, pods, is_detailed=context.is_detailed)
 
 
-def _undeclared_target(
-    service: Json, port: Json, pods: Sequence[Json], command: str
-) -> Iterator[Finding]:
-    """Yield a targetPort that the Pods do not declare. They may listen there all the same."""
-    declared = set()
-    for pod in pods:
-        for container in pod["spec"]["containers"]:
-            declared |= {entry["containerPort"] for entry in container.get("ports") or ()}
-    target = port.get("targetPort")
-    if declared and isinstance(target, int) and target not in declared:
-        yield note(
-            f"Service {name_of(service)} sends to port {target} (targetPort), and its Pods "
-            f"declare only {listed(map(str, sorted(declared)))}",
-            command,
-        )
-
-
-def _ingress(cluster: Cluster, ingress: Json, section: Section, describe: str) -> Iterator[Finding]:
-    spec, namespace = ingress["spec"], namespace_of(ingress)
+def _ingress(cluster: Cluster, ingress: Json, section: Section) -> Iterator[Finding]:
+    subject, namespace = subject_of(ingress), namespace_of(ingress)
     if cluster.is_lab and not is_managed_ingress(ingress):
-        name = spec.get("ingressClassName", "in its annotation")
+        name = ingress["spec"].get("ingressClassName", "in its annotation")
         text = f"{section.title} has the class {name}, and the lab serves only {INGRESS_CLASS}"
-        yield Finding(text, "kubectl get ingressclasses")
+        yield subject.fault(KubeKind.UNSERVED, text, "kubectl get ingressclasses")
         return
     if cluster.is_lab:
         section.aspects.append("routes")
     yield from ingress_rewrites(ingress)
-    for tls in spec.get("tls") or ():
-        name = tls.get("secretName")
-        is_known = name and "secrets" not in cluster.unreadable
-        if is_known and not cluster.view.get(f"secrets/{namespace}/{name}"):
-            yield Finding(f"the TLS Secret {name} of {section.title} does not exist", describe)
+    yield from _certificates(cluster, ingress, section)
     services = list(map(name_of, cluster.all("services", namespace)))
+    missing = [name for name in _backend_names(ingress) if name not in services]
+    for name in missing:
+        text = f"{section.title} leads to Service {name}, which its namespace lacks"
+        text += alternatives(name, services)
+        yield subject.fault(KubeKind.MISSING_REFERENCE, text, f"{kubectl(ingress)} get services")
+    is_rewritten = "rewrite-target" in str(ingress["metadata"].get("annotations"))
     for proxy, to, backend in ingress_requests(cluster, ingress):
+        if backend in missing:
+            continue
         section.needs.append(f"services/{namespace}/{backend}")
         path = Diagnosis("a client", to)
         Walk(cluster).to_service(path, proxy, to)
-        if backend and backend not in services:
-            text = f"{section.title} leads to Service {backend}, which its namespace lacks"
-            yield Finding(text + alternatives(backend, services), describe)
-        elif hop := path.failure:
-            yield Finding(f"a request for {to.host}{to.path} fails: {hop.finding}", hop.command)
-        elif to.path != "/" and "rewrite-target" not in str(ingress["metadata"].get("annotations")):
+        if hop := path.failure:
+            text = f"a request for {to.host}{to.path} fails: {hop.finding}"
+            yield subject.fault(KubeKind.ROUTE_FAILS, text, hop.command)
+        elif to.path != "/" and not is_rewritten:
             text = (
                 f"{section.title} passes the path on unchanged, so {backend} must serve {to.path}"
             )
-            yield note(text, describe)
+            yield subject.note(KubeKind.ROUTE_PATH, text, describe_command(ingress))
+
+
+def _backend_names(ingress: Json) -> list[str]:
+    backends = [ingress["spec"].get("defaultBackend") or {}]
+    for rule in ingress["spec"].get("rules") or ():
+        backends += [entry["backend"] for entry in rule.get("http", {}).get("paths") or ()]
+    return sorted({backend["service"]["name"] for backend in backends if "service" in backend})
+
+
+def _certificates(cluster: Cluster, ingress: Json, section: Section) -> Iterator[Finding]:
+    subject, describe = subject_of(ingress), describe_command(ingress)
+    for tls in ingress["spec"].get("tls") or ():
+        name = tls.get("secretName")
+        if not name or "secrets" in cluster.unreadable:
+            continue
+        secret = cluster.view.value(f"secrets/{namespace_of(ingress)}/{name}")
+        if secret is None:
+            text = f"the TLS Secret {name} of {section.title} does not exist"
+            yield subject.fault(KubeKind.MISSING_REFERENCE, text, describe)
+        elif (expiry := certificate_expiry(secret)) and expiry < datetime.now(UTC):
+            text = (
+                f"the certificate in the Secret {name} of {section.title} expired on "
+                f"{expiry:%Y-%m-%d}: store a new one there"
+            )
+            yield subject.fault(KubeKind.CERTIFICATE_EXPIRED, text, describe)
+
+
+_RULES: dict[str, Callable[[Cluster, Json, Section], Iterable[Finding]]] = {
+    **dict.fromkeys((*WORKLOADS.values(), "ReplicaSet"), _workload),
+    "Job": _job,
+    "CronJob": _cron_job,
+    "Ingress": _ingress,
+    "Gateway": _gateway,
+    "HTTPRoute": _route,
+    "PersistentVolumeClaim": lambda cluster, claim, _: unbound_claim(cluster, claim),
+    "Node": _node,
+    "PodDisruptionBudget": _budget,
+    "HorizontalPodAutoscaler": _autoscaler,
+}

@@ -8,7 +8,7 @@ import time
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
 from labkit.client.kube_api import KubeError
-from labkit.commands.advice.kube_objects import deletion_blocker
+from labkit.commands.advice.kube_objects import hint_on_deletion
 from labkit.commands.kubectl.call import Call
 
 _HINT_AFTER_S = 5.0
@@ -32,8 +32,7 @@ def wait_deleted(call: Call, path: str, uid: str, deadline: float | None) -> Non
                 f"error: timed out waiting for the condition on {path.split('/')[-2]}/"
                 f"{path.rpartition('/')[2]}"
             )
-        if time.monotonic() > hint_at and (blocker := deletion_blocker(path.split("/")[-2], live)):
-            call.surface.hint(blocker)
+        if time.monotonic() > hint_at and hint_on_deletion(call, call.kinds.of(live).full, live):
             hint_at = math.inf
         time.sleep(pause)
         pause = min(pause * 1.5, 1.0)

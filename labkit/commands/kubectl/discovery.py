@@ -206,12 +206,13 @@ class RestMapper:
                 f"did you mean kind: {similar[0].kind} with apiVersion: {similar[0].api_version}?"
             )
         from labkit.base.kubeapi.gateway_api import GATEWAY_GROUP, INSTALL_HINT
-        from labkit.client.diagnosis.practice import is_diagnosis_withheld
+        from labkit.records.help_policy import Help
 
         groups = {served.api_version.partition("/")[0] for served in self}
         if str(api).startswith(f"{GATEWAY_GROUP}/") and GATEWAY_GROUP not in groups:
             hint = INSTALL_HINT
-        if "beta" in api and is_diagnosis_withheld():  # a removed version is no typing mistake
+        # A removed version is no typing mistake.
+        if "beta" in api and not self._client.selection.help.allows(Help.DIAGNOSIS):
             hint = None
         raise CommandError(
             f'error: {prefix}no matches for kind "{kind}" in version "{api}"\n'

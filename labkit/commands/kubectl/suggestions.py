@@ -6,11 +6,13 @@ import re
 from collections.abc import Callable, Sequence
 from functools import cache
 
+from labkit.records.help_policy import Help, HelpPolicy
+from labkit.client.diagnosis.kube_messages import explain_millibytes, explain_refusal
+from labkit.client.selection import Selection
 from labkit.base.errors import CommandError, LabkitError
 from labkit.client.diagnosis.practice import is_advice_paused, is_diagnosis_withheld, is_in_incident
 from labkit.commands.advice.kube_objects import hint_for_message
 from labkit.commands.advice.manifests import explain_manifest, explain_unknown_fields
-from labkit.commands.advice.pod_endings import explain_millibytes
 from labkit.commands.advice.typed_line import read_line
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.commands import GLOBAL, command_tree, normalize_args
@@ -20,16 +22,18 @@ _STRICT = re.compile(r'(\w+) in version "[^"]*" cannot be handled as a \1: stric
 _UNKNOWN = re.compile(r'unknown field "([^"]+)"')
 
 
-def hint_for_error(call: Call | None, message: str) -> str | None:
+def hint_for_error(call: Call | None, message: str, selection: Selection | None = None) -> str | None:
     """Return a hint for an error message, or None if there is no suggestion."""
-    if is_advice_paused():
+    selection = selection or Selection.from_environment()  # AMBIENT
+    if not selection.help.allows(Help.GENERAL):
         return None
     match = _STRICT.search(message)
     if call and match and (unknown := _UNKNOWN.findall(message, match.end())):
         return _unknown_fields_hint(call, match[1].lower(), unknown)
-    if is_in_incident():  # a manifest that can be read and is then refused may be its fault
+    if not selection.help.allows(Help.DIAGNOSIS):
+        # A manifest that can be read and is then refused may be an incident's fault.
         return None if " is invalid" in message else explain_manifest(message)
-    return explain_manifest(message) or hint_for_message(message)
+    return explain_manifest(message) or explain_refusal(message)
 
 
 def _unknown_fields_hint(call: Call, kind: str, unknown: list[str]) -> str | None:
@@ -48,16 +52,19 @@ def advise_on_kubectl(
     argv: tuple[str, ...],
     error: str,
     kubectl: Callable[[Sequence[str]], str],
+    selection: Selection | None = None,
     *,
     has_failed: bool = True,
 ) -> str | None:
     """Return advice for the line `text`, which expanded to `argv` and printed `error`."""
     from labkit.commands.advice.kubectl import explain_error, explain_output
 
-    if is_advice_paused():
+    selection = selection or Selection.from_environment()  # AMBIENT
+    if not selection.help.allows(Help.GENERAL):
         return None
     explain = explain_error if has_failed else explain_output
-    return explain(read_line(command_tree(), text, normalize_args(argv), GLOBAL), error, kubectl)
+    line = read_line(command_tree(), text, normalize_args(argv), GLOBAL)
+    return explain(line, error, kubectl, selection)
 
 
 def report_error(call: Call, error: CommandError) -> None:
@@ -71,7 +78,8 @@ def hint_for_warnings(call: Call) -> None:
     """Explain the server's warnings about unknown fields and about fractions of a byte."""
     for kind, warnings in call.warnings:
         fraction = re.search(r'fractional byte value "(\d{1,5}m)"', " ".join(warnings))
-        if fraction and not is_diagnosis_withheld() and (hint := explain_millibytes(fraction[1])):
+        is_allowed = fraction and call.client.selection.help.allows(Help.DIAGNOSIS)
+        if fraction and is_allowed and (hint := explain_millibytes(fraction[1])):
             call.surface.hint(hint)
         unknown = [name for text in warnings for name in _UNKNOWN.findall(text)]
         if unknown and kind and (hint := _unknown_fields_hint(call, kind.lower(), unknown)):

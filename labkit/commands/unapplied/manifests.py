@@ -17,13 +17,15 @@ from pathlib import Path
 from shlex import join
 from typing import Any
 
+from labkit.client.diagnosis.kube_finding_kinds import KubeKind
+from labkit.client.diagnosis.findings import Subject
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.kubeapi.quantity import exact
 from labkit.base.types import Json
 from labkit.client.diagnosis.findings import Finding, Section, unix_time
 from labkit.client.diagnosis.model import listed
 from labkit.client.kube import KubeClient
-from labkit.commands.advice import NO_EVIDENCE
+from labkit.commands.explain import NO_EVIDENCE
 from labkit.commands.kubectl.discovery import RestMapper
 from labkit.commands.kubectl.manifests import objects_in
 from labkit.commands.kubectl.serialization import read_yaml
@@ -198,20 +200,26 @@ class Manifests:
         flag = "-k" if source.is_dir() else "-f"
         actual = live["metadata"].get("namespace", "") if live else namespace
         namespace = "" if manifest["metadata"].get("namespace") else actual
-        apply = self._kubectl(namespace, "apply", flag, file)
+        remedy = self._kubectl(namespace, "apply", flag, file)
         if live is None:
-            return Finding(f"`{file}` is not applied: there is no {kind} {name}", apply)
-        fields = unapplied_fields(manifest, live)
-        places = listed(f"`{path}`" for path in fields)
-        text = f"`{file}` is not applied: the {kind} {name} differs from it in {places}"
-        fixed = [path for path in fields if path.startswith(_IMMUTABLE.get(kind, ()))]
-        if any(kind != "Pod" or not path.endswith("].image") for path in fixed):
-            delete = self._kubectl(actual, "delete", kind.lower(), name)
-            return Finding(f"{text}, which only a new {kind} can change", f"{delete} && {apply}")
-        if _last_applied(live) is None and fields != list(_differences(_settings(manifest), live)):
-            # `apply` removes only what an earlier `apply` has set.
-            return Finding(text, self._kubectl(namespace, "replace", flag, file))
-        return Finding(text, apply)
+            text = f"`{file}` is not applied: there is no {kind} {name}"
+        else:
+            fields = unapplied_fields(manifest, live)
+            places = listed(f"`{path}`" for path in fields)
+            text = f"`{file}` is not applied: the {kind} {name} differs from it in {places}"
+            fixed = [path for path in fields if path.startswith(_IMMUTABLE.get(kind, ()))]
+            stated = list(_differences(_settings(manifest), live))
+            if any(kind != "Pod" or not path.endswith("].image") for path in fixed):
+                text += f", which only a new {kind} can change"
+                if not kind.endswith("Binding"):
+                    text += ". Deleting it loses the files outside persistent volumes"
+                remedy = f"{self._kubectl(actual, 'delete', kind.lower(), name)} && {remedy}"
+            elif _last_applied(live) is None and fields != stated:
+                # `apply` removes only what an earlier `apply` has set.
+                remedy = self._kubectl(namespace, "replace", flag, file)
+        diff = self._kubectl(namespace, "diff", flag, file)
+        subject = Subject(kind, name, actual)
+        return subject.fault(KubeKind.UNAPPLIED, text, diff, next_command=remedy)
 
     def compare(self, source: Path, namespace: str = "") -> Iterator[Finding]:
         """Yield what the cluster lacks of a file that should be applied. Raises LabkitError."""
@@ -224,7 +232,8 @@ class Manifests:
         except CommandError:  # its message may quote a secret
             flag = "-k" if source.is_dir() else "-f"
             text = f"`{source}` is not applied: it has an error, which kubectl will show"
-            yield Finding(text, self._kubectl(namespace, "apply", flag, str(source)))
+            apply = self._kubectl(namespace, "apply", flag, str(source))
+            yield Subject("file", str(source)).fault(KubeKind.UNAPPLIED, text, apply)
             return
         for manifest in manifests:
             live = self._live(manifest, namespace)

@@ -8,6 +8,8 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import replace
 
+from labkit.client.diagnosis.kube_facts import cluster_of
+from labkit.client.diagnosis.kube_waits import condition_message, old_replicas, stuck_workload
 from labkit.base.errors import LabkitError
 from labkit.base.kubeapi.conditions import conditions_of
 from labkit.base.types import JsonDict
@@ -18,7 +20,6 @@ from labkit.lessons.checks.report import Report
 from labkit.lessons.checks.state.errors import Missing
 from labkit.lessons.checks.state.world import World
 
-_STUCK = {("ReplicaFailure", "True"), ("Progressing", "False")}
 
 
 def with_stuck_rollouts(report: Report, world: World) -> Report:
@@ -32,21 +33,21 @@ def with_stuck_rollouts(report: Report, world: World) -> Report:
     with suppress(Missing, LabkitError):  # the checks have reported a cluster that is gone
         for namespace in sorted(namespaces):
             for deployment in world.objects("deployments.apps", namespace):
-                is_incident = names_drill(namespace, deployment["metadata"]["name"])
-                if not is_incident and (remark := describe_rollout(deployment)):
+                is_incident = policy.is_practised(namespace, deployment["metadata"]["name"])
+                if not is_incident and (remark := describe_rollout({"kind": "Deployment", **deployment})):
                     remarks.append(remark)
     return replace(report, rollouts=tuple(remarks))
 
 
 def describe_rollout(deployment: JsonDict) -> Remark | None:
     """Return a remark with the controller's own reason, or None if no older Pod is left."""
-    status, metadata = deployment.get("status", {}), deployment["metadata"]
-    if status.get("replicas", 0) <= status.get("updatedReplicas", 0):
+    if old_replicas(deployment) <= 0:
         return None
-    conditions = conditions_of(status)
-    reasons = [c.get("message", "") for c in conditions if (c["type"], c["status"]) in _STUCK]
-    if dig(deployment, "spec", "paused"):
-        reasons.append("The Deployment is paused.")
+    metadata = deployment["metadata"]
+    findings = stuck_workload(cluster_of([]), deployment)
+    reasons = [finding.text for finding in findings if finding.is_fault]
+    if deadline := condition_message(deployment, "Progressing", "False"):
+        reasons.append(deadline)
     command = f"%kubectl -n {metadata['namespace']} describe deployment {metadata['name']}"
     return Remark(
         f"The rollout of {metadata['name']} {'is stuck' if reasons else 'has not finished'}, so "

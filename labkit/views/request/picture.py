@@ -7,6 +7,11 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from labkit.views.request.state import MissingLink
+from labkit.client.diagnosis.kube_facts import subject_of
+from labkit.client.diagnosis.kube_services import no_endpoints
+from labkit.commands.explain.named import findings_of
+from labkit.client.diagnosis.findings import Finding
 from labkit.base.errors import Conflict, NotFound
 from labkit.base.kubeapi.conditions import is_condition_true
 from labkit.base.kubeapi.endpoint_slices import SLICES, endpoints_in, group_by_service
@@ -98,8 +103,11 @@ def _of_subject(
             if backends := other_backends(cluster, service):
                 return _not_followed(service, backends)
             slices = group_by_service(facts.objects(SLICES)).get(f"{home}/{name}", [])
-            if missing := missing_link(service, slices, facts.objects("pods")):
-                return _broken(name, home, missing)
+            if not any(endpoint.is_ready for endpoint in endpoints_in(slices)):
+                findings = findings_of(
+                    facts, subject_of(service), lambda _: [no_endpoints(cluster, service)]
+                )
+                return _broken(name, home, missing_link(cluster, service), findings)
             addresses |= {endpoint.address for endpoint in endpoints_in(slices)}
             addresses |= services_at([service]).keys()
         for capture in captures if addresses else ():
@@ -315,23 +323,24 @@ def _broken(name: str, namespace: str, missing: Mapping[str, Any]) -> JsonDict:
     diagram.box(shapes, 4, 14, 196, 84, diagram.PLAIN)
     shapes.text(12, 36, fit_name(f"Service {name}", 182, 13), size=13, classes="b")
     shapes.text(12, 58, "selects pods with", size=13.5, classes="s")
-    selector = fit(missing["selector"] or "nothing", 182, 13, mono=True)
+    selector = fit(missing.selector or "nothing", 182, 13, mono=True)
     shapes.text(12, 80, selector, size=13, classes="m")
     shapes.raw(f'<path d="M200,57 H330" stroke="{lost}" stroke-width="2.5" '
                'stroke-dasharray="7 6" fill="none"/>')  # fmt: skip
     shapes.text(265, 50, "✗ no endpoints", size=13, classes="b", fill=lost, anchor="middle")
     diagram.region(shapes, 330, 14, WIDTH - 334, 84)
     head = (
-        "these pods, none of them ready" if missing["chosen"] else f"the pods of {namespace} have"
+        "these pods, none of them ready" if missing.pods else f"the pods of {namespace} have"
     )
     shapes.text(338, 34, fit(head, WIDTH - 346, 13), size=13, classes="s")
-    entries = missing["pods"] if missing["chosen"] else missing["near"] or ["no such label"]
+    entries = missing.pods or missing.near or ["no such label"]
     for line, text in enumerate(_first_lines(entries, 3)):
         shapes.text(
             338, 54 + 17 * line, fit(text, WIDTH - 346, 13, mono=True), size=13, classes="m"
         )
-    hint = "kubectl describe pod" if missing["chosen"] else "kubectl get pods --show-labels"
-    caption = f"{missing['said']} Check with: {hint} -n {namespace}"
+    caption = f"Service {name} has no ready endpoint."
+    for finding in findings:
+        caption = f"{finding.text[0].upper()}{finding.text[1:]}. Check with: {finding.evidence.command}"
     frame = Frame("missing", "", caption, 110, [Placed("link", pool.add(shapes), 0, 0)])
     return _story(f"No endpoints for Service {name}", [f"namespace {namespace}"], pool, [frame])
 

@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from dataclasses import dataclass
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from labkit.client.diagnosis.kube_facts import Cluster
 from labkit.base.kubeapi.endpoint_slices import endpoints_in, group_by_service
 from labkit.base.kubeapi.metadata import labels_of
 from labkit.base.kubeapi.pods import is_ready_for_traffic
@@ -329,43 +331,24 @@ def _leg(
 # -- what is missing --------------------------------------------------------------------------
 
 
-def missing_link(
-    service: Json, endpoints: Sequence[Json] | None, pods: Sequence[Json]
-) -> JsonDict | None:
-    """Explain why a Service has no endpoints as {selector, said, near}; None if it has some.
+@dataclass(frozen=True, kw_only=True)
+class MissingLink:
+    """What the picture of a Service without endpoints shows."""
 
-    `endpoints` holds the Service's EndpointSlices.
-    """
-    if any(endpoint.is_ready for endpoint in endpoints_in(endpoints or ())):
-        return None
-    spec, namespace = service["spec"], service["metadata"]["namespace"]
-    if spec.get("type") == "ExternalName":
-        return None
-    selector = spec.get("selector") or {}
-    here = [pod for pod in pods if pod["metadata"]["namespace"] == namespace]
-    selected = [pod for pod in here if selector and selector.items() <= labels_of(pod).items()]
-    selector_text = ",".join(f"{key}={value}" for key, value in selector.items())
-    if not selector:
-        reason = "It has no selector, and no EndpointSlice lists an address for it."
-    elif any(map(is_ready_for_traffic, selected)):
-        reason = f"Ready pods have {selector_text}, but none is listed for its targetPort."
-    elif selected:
-        reason = f"{len(selected)} pods have {selector_text}, and none of them is ready."
-    else:
-        reason = f"No pod in namespace {namespace} has {selector_text}."
-    near = sorted(
-        {
-            f"{key}={value}"
-            for pod in here
-            for key, value in labels_of(pod).items()
-            if key in selector and not selected
-        }
+    selector: str
+    pods: list[str]
+    """The Pods that it selects."""
+    near: list[str]
+    """The labels of its namespace's Pods that have one of the selector's keys."""
+
+
+def missing_link(cluster: Cluster, service: Json) -> MissingLink:
+    """Return what a Service without endpoints selects, and what it could select."""
+    selector, near = service["spec"].get("selector") or {}, set[str]()
+    for pod in cluster.all("pods", service["metadata"]["namespace"]):
+        near |= {f"{key}={value}" for key, value in labels_of(pod).items() if key in selector}
+    return MissingLink(
+        selector=",".join(f"{key}={value}" for key, value in selector.items()),
+        pods=[pod["metadata"]["name"] for pod in cluster.pods_of(service)],
+        near=sorted(near),
     )
-    names = [pod["metadata"]["name"] for pod in selected or here]
-    return {
-        "selector": selector_text,
-        "said": reason,
-        "near": near,
-        "pods": names,
-        "chosen": bool(selected),
-    }
