@@ -8,6 +8,8 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import replace
 
+from labkit.records.help_policy import HelpPolicy
+from labkit.client.selection import Selection
 from labkit.client.diagnosis.kube_facts import cluster_of
 from labkit.client.diagnosis.kube_waits import condition_message, old_replicas, stuck_workload
 from labkit.base.errors import LabkitError
@@ -22,8 +24,9 @@ from labkit.lessons.checks.state.world import World
 
 
 
-def with_stuck_rollouts(report: Report, world: World) -> Report:
+def with_stuck_rollouts(report: Report, world: World, policy: HelpPolicy | None = None) -> Report:
     """Add a remark for each unfinished rollout in a namespace that an unmet check has read."""
+    policy = policy or Selection.from_environment().help  # AMBIENT
     namespaces = set()
     for result in report.leading:
         for read in result.reads if result.outcome == "unmet" else ():
@@ -34,13 +37,14 @@ def with_stuck_rollouts(report: Report, world: World) -> Report:
         for namespace in sorted(namespaces):
             for deployment in world.objects("deployments.apps", namespace):
                 is_incident = policy.is_practised(namespace, deployment["metadata"]["name"])
-                if not is_incident and (remark := describe_rollout({"kind": "Deployment", **deployment})):
+                if not is_incident and (remark := describe_rollout(deployment)):
                     remarks.append(remark)
     return replace(report, rollouts=tuple(remarks))
 
 
 def describe_rollout(deployment: JsonDict) -> Remark | None:
     """Return a remark with the controller's own reason, or None if no older Pod is left."""
+    deployment = {"kind": "Deployment", **deployment}  # the items of a list lack their kind
     if old_replicas(deployment) <= 0:
         return None
     metadata = deployment["metadata"]

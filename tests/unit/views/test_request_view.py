@@ -5,6 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from labkit.client.diagnosis.kube_facts import cluster_of
+from labkit.client.diagnosis.kube_services import no_endpoints
+from labkit.views.request.state import MissingLink
 from labkit.base.kubeapi.endpoint_slices import SLICES
 from labkit.base.kubeapi.gateway_api import GATEWAY_NAME_LABEL, HTTP_ROUTES
 from labkit.views.common.diagram import NET
@@ -144,14 +147,14 @@ def test_a_packet_passes_through_nodes_and_only_the_replaced_address_is_pink():
 
 def test_a_selector_that_matches_nothing_is_the_missing_link():
     metadata = {"namespace": "default", "name": "web"}
-    service = {"metadata": metadata, "spec": {"selector": {"app": "wbe"}}}
+    service = {"kind": "Service", "metadata": metadata, "spec": {"selector": {"app": "wbe"}}}
     pod = {"metadata": {"namespace": "default", "name": "web-x", "labels": {"app": "web"}}}
-    missing = missing_link(service, None, [pod])
-    assert missing["said"] == "No pod in namespace default has app=wbe."
-    assert missing["near"] == ["app=web"]
+    cluster = cluster_of([pod])
+    assert "app=wbe, matches no Pod; web-x has app=web" in no_endpoints(cluster, service).text
+    assert missing_link(cluster, service) == MissingLink(selector="app=wbe", pods=[], near=["app=web"])
     service["spec"]["selector"] = {"app": "web"}
-    assert "none of them is ready" in missing_link(service, None, [pod])["said"]
-    assert missing_link(service, list(slice_of("web", WEB).values()), [pod]) is None
+    assert "has no ready Pod" in no_endpoints(cluster, service).text
+    assert missing_link(cluster, service).pods == ["web-x"]
 
 
 def test_a_dropped_request_replaces_an_earlier_success_and_chooses_no_endpoint():

@@ -103,18 +103,18 @@ FAULTS = {
             ("exec deploy/web -- timeout 5 wget -qO- http://web", r"Connection refused"),
             (SERVICE, r"TargetPort: +8080/TCP\nEndpoints: +[\d.]+:8080\n"),
         ),
-        r"the Service targets port 8080, but its pods declare 80",
+        r"sends to port 8080 \(targetPort\), and its Pods declare only 80",
     ),
     "missing-secret": Fault(
         ("name: safe, key", "name: saef, key"),
         ((PODS, r"CreateContainerConfigError"), (POD, r'Error: secret "saef" not found')),
-        r"get secrets`: saef does not exist",
+        r"get secrets`: .* needs the Secret saef, which does not exist.*did you mean safe",
     ),
     "missing-key": Fault(
         ("key: password", "key: pasword"),
         ((PODS, r"CreateContainerConfigError"), (POD, (r"couldn't find key pasword in "
         r"Secret \S+/safe"))),
-        r"describe secret safe` lists its keys; pasword is not one of them",
+        r"find key pasword in Secret .*its keys are password",
     ),
     "image": Fault(
         ("image: busybox", "image: bussybox"),
@@ -125,7 +125,7 @@ FAULTS = {
         ("port: 80}, period", "port: 81}, period"),
         ((PODS, r" 0/1 +Running "), (POD, (r"Readiness probe failed: .*:81: connect: "
         r"connection refused"))),
-        r"nothing is listening on port 81 in the pod: `kubectl .*netstat -tln`",
+        r"is not ready: .*connection refused.*The probe asks for / at port 81",
     ),
     "claim": Fault(
         ("{accessModes", "{storageClassName: quick, accessModes"),
@@ -134,7 +134,7 @@ FAULTS = {
             (POD, r"pod has unbound immediate PersistentVolumeClaims"),
             ("describe pvc disk", r'storageclass\.storage\.k8s\.io "quick" not found'),
         ),
-        r"get storageclass`: quick does not exist",
+        r"no StorageClass quick exists",
     ),
     "quota": Fault(
         ("apiVersion: v1\nkind: Secret", ('apiVersion: v1\nkind: ResourceQuota\nmetadata: {name: '
@@ -156,7 +156,7 @@ FAULTS = {
             ("describe networkpolicy", r"Selected pods are isolated for ingress connectivity"),
             (SERVICE, r"Endpoints: +[\d.]+:80\n"),
         ),
-        r"describe networkpolicy shut`: this policy restricts traffic to these pods",
+        r"describe networkpolicies`: NetworkPolicy shut isolates the Pods of Service web",
     ),
     "ingress": Fault(
         ("service: {name: web", "service: {name: wbe"),
@@ -164,13 +164,13 @@ FAULTS = {
             ("get endpoints web", r"[\d.]+:80 "),
             ("describe ingress web", r'wbe:80 \(<error: services "wbe" not found>\)'),
         ),
-        r"get services`: wbe does not exist",
+        r"get services`: Ingress web leads to Service wbe, which its namespace lacks",
     ),
     "full-disk": Fault(
         ("hostname > /tmp/index.html", "head -c 2000000 /dev/zero > /tmp/index.html"),
         ((PODS, r"Error|CrashLoopBackOff"), ("logs deploy/web", (r"No space "
         r"left on device")), (PODS, r"Error|CrashLoopBackOff")),
-        r"logs web-\S+`: the program's output",
+        r"logs web-\S+`: the container web of \S+ exited with code 1",
     ),
     "finalizer": Fault(
         ("metadata: {name: safe}", "metadata: {name: safe, finalizers: [example.com/audit]}"),
@@ -178,7 +178,7 @@ FAULTS = {
             ("get secret safe -o jsonpath={.metadata.finalizers}", r'\["example\.com/audit"\]'),
             ("get secrets", r"^safe "),
         ),
-        r"get secrets safe -o jsonpath=\S+`: the deletion waits",
+        r"get secrets safe -o jsonpath=\S+`: .*until its finalizers are removed: example.com/audit",
     ),
 }  # fmt: skip
 
