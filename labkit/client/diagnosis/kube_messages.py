@@ -21,14 +21,18 @@ _REFUSALS = (
     ),
     (
         r"must be logged in to the server",
-        ("this user’s certificate or token has expired or belongs to another cluster: `kubectl "
-        "config view --minify` shows the user; `%lab kube start` renews the lab owner’s "
-        "certificate"),
+        (
+            "this user’s certificate or token has expired or belongs to another cluster: `kubectl "
+            "config view --minify` shows the user; `%lab kube start` renews the lab owner’s "
+            "certificate"
+        ),
     ),
     (
         r"database space exceeded",
-        ("the disk is full: `%host df -h` shows the free space, and `%docker system df` what "
-        "takes it"),
+        (
+            "the disk is full: `%host df -h` shows the free space, and `%docker system df` what "
+            "takes it"
+        ),
     ),
 )
 

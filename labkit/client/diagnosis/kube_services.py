@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from labkit.client.diagnosis.kube_facts import why_no_endpoints
 from labkit.base.kubeapi.label_selector import matches
 from labkit.base.kubeapi.pod_containers import declared_ports
 from labkit.base.kubeapi.pods import is_ready
@@ -18,6 +17,7 @@ from labkit.client.diagnosis.kube_facts import (
     name_of,
     namespace_of,
     subject_of,
+    why_no_endpoints,
 )
 from labkit.client.diagnosis.kube_finding_kinds import KubeKind
 from labkit.client.diagnosis.kube_health import is_starting

@@ -7,7 +7,7 @@ is said about a cause is a finding of `explain` on the object that was shown.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from datetime import UTC, datetime
 from shlex import quote
 from typing import TYPE_CHECKING, Protocol

@@ -11,23 +11,22 @@ from functools import partial
 from itertools import takewhile
 from shlex import join, quote
 
-from labkit.records.help_policy import Help, HelpPolicy
-from labkit.client.selection import Selection
-from labkit.client.diagnosis.patterns import closest, first_match
-from labkit.commands.explain import RuleGuard
-from labkit.client.diagnosis.collect import Facts
-from labkit.client.targets.selection import selected_cluster
-from labkit.commands.advice.kube_objects import advice_on_pod
 from labkit.base.kubeapi.gateway_api import GATEWAY_RESOURCES, INSTALL_HINT
+from labkit.client.diagnosis.collect import Facts
 from labkit.client.diagnosis.mentions import may_name_destination, variables_of
-from labkit.client.diagnosis.practice import is_in_incident
-from labkit.commands.advice.connections import explain_pod_connection, explain_removed_pod
+from labkit.client.diagnosis.patterns import closest, first_match
 from labkit.client.diagnosis.processes import Process, explain_failure, missing_program
+from labkit.client.selection import Selection
+from labkit.client.targets.selection import selected_cluster
+from labkit.commands.advice.connections import explain_pod_connection, explain_removed_pod
+from labkit.commands.advice.kube_objects import advice_on_pod
 from labkit.commands.advice.typed_line import (
     TypedLine,
     advise_on_syntax,
     explain_missing_file,
 )
+from labkit.commands.explain import RuleGuard
+from labkit.records.help_policy import Help
 
 _Kubectl = Callable[[Sequence[str]], str]
 """A function that runs kubectl and returns its standard output."""
@@ -84,7 +83,9 @@ _REFUSALS = (
 )  # fmt: skip
 
 
-def explain_error(line: TypedLine, error: str, kubectl: _Kubectl, selection: Selection) -> str | None:
+def explain_error(
+    line: TypedLine, error: str, kubectl: _Kubectl, selection: Selection
+) -> str | None:
     """Return advice for a line that printed `error`."""
     messages = _MESSAGES
     rules: list[Callable[[TypedLine, str, _Kubectl], str | None]]
@@ -92,7 +93,7 @@ def explain_error(line: TypedLine, error: str, kubectl: _Kubectl, selection: Sel
     if selection.help.allows(Help.DIAGNOSIS):
         messages += _REFUSALS
         rules = [_unknown_kind, _missing_object, _missing_container]
-        rules += [partial(_process, selection), partial(_stopped_pod, selection)]
+        rules += [_process, partial(_stopped_pod, selection)]
     advice = _missing_word(line, error) or first_match(messages, f"{line.verb}: {error}")
     advice = advice or advise_on_syntax(line, error, _SYNONYMS) or _operands(line, error)
     # The line's own target may be another cluster, about which this one says nothing.
@@ -104,15 +105,17 @@ def explain_error(line: TypedLine, error: str, kubectl: _Kubectl, selection: Sel
     return advice
 
 
-def explain_output(line: TypedLine, output: str, kubectl: _Kubectl, selection: Selection) -> str | None:
+def explain_output(
+    line: TypedLine, output: str, kubectl: _Kubectl, selection: Selection
+) -> str | None:
     """Return a remark on a line that succeeded, or None."""
     if _OTHER_TARGET.search(line.text):
         return None
     with RuleGuard():
         if line.verb.startswith(("run", "create")) and "--" in line.args:
             return _option_after_dashes(line)
-        if line.verb == "logs":
-            connection = _logged_connection(selection, line, output)
+        if line.verb == "logs" and selection.help.allows(Help.DIAGNOSIS):
+            connection = _logged_connection(line, output)
             return connection or _stopped_pod(selection, line, output, kubectl)
         if empty := re.search(r"No resources found in (\S+) namespace", output):
             names = re.findall(r"/(\S+)", kubectl(["get", "namespaces", "-o", "name"]))
@@ -134,7 +137,9 @@ def _namespace(line: TypedLine) -> list[str]:
     return ["-n", name] if name else []
 
 
-def _stopped_pod(selection: Selection, line: TypedLine, output: str, kubectl: _Kubectl) -> str | None:
+def _stopped_pod(
+    selection: Selection, line: TypedLine, output: str, kubectl: _Kubectl
+) -> str | None:
     if line.verb not in ("logs", "exec", "port-forward") or "command terminated" in output:
         return None
     if not line.operands:  # a selector chose the Pods
@@ -164,7 +169,7 @@ def _stopped_pod(selection: Selection, line: TypedLine, output: str, kubectl: _K
     return advice and advice.replace("`kubectl ", "`%kubectl ")
 
 
-def _process(selection: Selection, line: TypedLine, error: str, _: _Kubectl) -> str | None:
+def _process(line: TypedLine, error: str, _: _Kubectl) -> str | None:
     """Explain the failure of a command in a Pod."""
     is_refused = re.search(r"(?m)^(error: |Error from server|The Pod )", error)
     has_run = re.search("terminated|OCI runtime", error) or (line.verb == "run" and not is_refused)
@@ -189,7 +194,7 @@ def _typed_program(line: TypedLine, error: str, _: _Kubectl) -> str | None:
     return explain_failure(Process(line.operands[1:], error))
 
 
-def _logged_connection(selection: Selection, line: TypedLine, log: str) -> str | None:
+def _logged_connection(line: TypedLine, log: str) -> str | None:
     if not line.operands:  # a selector chose the Pods
         return None
     name = line.operands[0] if "/" in line.operands[0] else f"pod/{line.operands[0]}"

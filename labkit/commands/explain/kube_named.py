@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 
-from labkit.commands.explain import RuleGuard
 from labkit.base.errors import CommandError
 from labkit.base.kubeapi.endpoint_slices import SLICES
 from labkit.base.kubeapi.pods import node_of
@@ -30,6 +29,7 @@ from labkit.cluster.control import View
 from labkit.cluster.kube.kubelet.volume_files import referenced_objects
 from labkit.cluster.kube.network_policy import KIND as POLICIES
 from labkit.cluster.kube.volumes import CLASSES
+from labkit.commands.explain import RuleGuard
 from labkit.commands.explain.context import Context
 from labkit.commands.explain.kube import examine_object
 from labkit.commands.explain.named import findings_of

@@ -6,23 +6,23 @@ import re
 from collections.abc import Callable, Sequence
 from functools import cache
 
-from labkit.records.help_policy import Help, HelpPolicy
+from labkit.base.errors import CommandError, LabkitError
 from labkit.client.diagnosis.kube_messages import explain_millibytes, explain_refusal
 from labkit.client.selection import Selection
-from labkit.base.errors import CommandError, LabkitError
-from labkit.client.diagnosis.practice import is_advice_paused, is_diagnosis_withheld, is_in_incident
-from labkit.commands.advice.kube_objects import hint_for_message
 from labkit.commands.advice.manifests import explain_manifest, explain_unknown_fields
 from labkit.commands.advice.typed_line import read_line
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.commands import GLOBAL, command_tree, normalize_args
 from labkit.commands.kubectl.openapi import fields_at
+from labkit.records.help_policy import Help
 
 _STRICT = re.compile(r'(\w+) in version "[^"]*" cannot be handled as a \1: strict decoding error: ')
 _UNKNOWN = re.compile(r'unknown field "([^"]+)"')
 
 
-def hint_for_error(call: Call | None, message: str, selection: Selection | None = None) -> str | None:
+def hint_for_error(
+    call: Call | None, message: str, selection: Selection | None = None
+) -> str | None:
     """Return a hint for an error message, or None if there is no suggestion."""
     selection = selection or Selection.from_environment()  # AMBIENT
     if not selection.help.allows(Help.GENERAL):
@@ -70,7 +70,7 @@ def advise_on_kubectl(
 def report_error(call: Call, error: CommandError) -> None:
     """Print the error and hint for one object, for commands that continue with the others."""
     call.warn(error.message)
-    if hint := error.hint or hint_for_error(call, error.message):
+    if hint := error.hint or hint_for_error(call, error.message, call.selection):
         call.surface.hint(hint)
 
 

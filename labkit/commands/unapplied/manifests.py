@@ -17,12 +17,11 @@ from pathlib import Path
 from shlex import join
 from typing import Any
 
-from labkit.client.diagnosis.kube_finding_kinds import KubeKind
-from labkit.client.diagnosis.findings import Subject
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.kubeapi.quantity import exact
 from labkit.base.types import Json
-from labkit.client.diagnosis.findings import Finding, Section, unix_time
+from labkit.client.diagnosis.findings import Finding, Section, Subject, unix_time
+from labkit.client.diagnosis.kube_finding_kinds import KubeKind
 from labkit.client.diagnosis.model import listed
 from labkit.client.kube import KubeClient
 from labkit.commands.explain import NO_EVIDENCE

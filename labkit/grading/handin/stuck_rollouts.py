@@ -8,20 +8,16 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import replace
 
-from labkit.records.help_policy import HelpPolicy
-from labkit.client.selection import Selection
+from labkit.base.errors import LabkitError
+from labkit.base.types import JsonDict
 from labkit.client.diagnosis.kube_facts import cluster_of
 from labkit.client.diagnosis.kube_waits import condition_message, old_replicas, stuck_workload
-from labkit.base.errors import LabkitError
-from labkit.base.kubeapi.conditions import conditions_of
-from labkit.base.types import JsonDict
-from labkit.client.diagnosis.practice import names_drill
+from labkit.client.selection import Selection
 from labkit.lessons.checks.card import Remark
-from labkit.lessons.checks.expectations import dig
 from labkit.lessons.checks.report import Report
 from labkit.lessons.checks.state.errors import Missing
 from labkit.lessons.checks.state.world import World
-
+from labkit.records.help_policy import HelpPolicy
 
 
 def with_stuck_rollouts(report: Report, world: World, policy: HelpPolicy | None = None) -> Report:

@@ -11,8 +11,8 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.variables import ENVIRONMENT
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError
+from labkit.base.variables import ENVIRONMENT
 from labkit.client import ownership
 from labkit.client.lesson_labs import select
 from labkit.jupyter.magics.exercise_names import SavedNames

@@ -23,10 +23,10 @@ from shlex import quote
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
-from labkit.base.variables import ENVIRONMENT
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError, NotFound
 from labkit.base.lab.relayed_ports import relayed_port
 from labkit.base.polling import wait_until
+from labkit.base.variables import ENVIRONMENT
 from labkit.client.diagnosis.diagnose import failure_at_port, failure_of
 from labkit.client.diagnosis.model import BROWSER
 from labkit.client.lesson_labs import spare_ports

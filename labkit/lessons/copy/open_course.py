@@ -11,11 +11,11 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from labkit.base.variables import ENVIRONMENT
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.kubeapi.programs import program_search_path
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.status_line import running_step
+from labkit.base.variables import ENVIRONMENT
 from labkit.records.course.course_config import load_course
 from labkit.records.course.course_copy import current_copy, remember_copy
 from labkit.records.course.course_directory import (

@@ -22,9 +22,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO
 
-from labkit.base.variables import ENVIRONMENT
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.polling import wait_until
+from labkit.base.variables import ENVIRONMENT
 from labkit.client.ownership.files import stamp
 from labkit.lessons.cells.kernel_selection import with_variables
 from labkit.lessons.checks.state.inventory import selected_engines, selected_inventory

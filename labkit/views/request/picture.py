@@ -7,11 +7,6 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from labkit.views.request.state import MissingLink
-from labkit.client.diagnosis.kube_facts import subject_of
-from labkit.client.diagnosis.kube_services import no_endpoints
-from labkit.commands.explain.named import findings_of
-from labkit.client.diagnosis.findings import Finding
 from labkit.base.errors import Conflict, NotFound
 from labkit.base.kubeapi.conditions import is_condition_true
 from labkit.base.kubeapi.endpoint_slices import SLICES, endpoints_in, group_by_service
@@ -20,10 +15,12 @@ from labkit.base.network.port_argument import port_in
 from labkit.base.types import Json, JsonDict
 from labkit.client.diagnosis.collect import Facts
 from labkit.client.diagnosis.diagnose import failure_of
-from labkit.client.diagnosis.findings import unix_time
-from labkit.client.diagnosis.kube_facts import address_of, name_of, namespace_of
+from labkit.client.diagnosis.findings import Finding, unix_time
+from labkit.client.diagnosis.kube_facts import address_of, name_of, namespace_of, subject_of
+from labkit.client.diagnosis.kube_services import no_endpoints
 from labkit.client.diagnosis.model import BROWSER, Destination
 from labkit.client.diagnosis.service_backends import OtherBackends, other_backends
+from labkit.commands.explain.named import findings_of
 from labkit.views.common import diagram
 from labkit.views.common.frames import Frame, Placed, ShapePool, describe, still
 from labkit.views.common.packet_ends import ends
@@ -33,6 +30,7 @@ from labkit.views.request.drawing import WIDTH, path_frames
 from labkit.views.request.sending import plan_request, service_of
 from labkit.views.request.state import (
     Endpoint,
+    MissingLink,
     Outcome,
     PathPoint,
     endpoints_of,
@@ -316,7 +314,9 @@ def _not_followed(service: Mapping[str, Any], backends: OtherBackends) -> JsonDi
     return _story(f"Where {title} leads", [f"namespace {namespace_of(service)}"], pool, [frame])
 
 
-def _broken(name: str, namespace: str, missing: Mapping[str, Any]) -> JsonDict:
+def _broken(
+    name: str, namespace: str, missing: MissingLink, findings: Sequence[Finding]
+) -> JsonDict:
     """Build the view of a Service without endpoints, beside the pods that it could select."""
     pool, shapes = ShapePool(), Shapes()
     lost = diagram.BAD
@@ -329,9 +329,7 @@ def _broken(name: str, namespace: str, missing: Mapping[str, Any]) -> JsonDict:
                'stroke-dasharray="7 6" fill="none"/>')  # fmt: skip
     shapes.text(265, 50, "✗ no endpoints", size=13, classes="b", fill=lost, anchor="middle")
     diagram.region(shapes, 330, 14, WIDTH - 334, 84)
-    head = (
-        "these pods, none of them ready" if missing.pods else f"the pods of {namespace} have"
-    )
+    head = "these pods, none of them ready" if missing.pods else f"the pods of {namespace} have"
     shapes.text(338, 34, fit(head, WIDTH - 346, 13), size=13, classes="s")
     entries = missing.pods or missing.near or ["no such label"]
     for line, text in enumerate(_first_lines(entries, 3)):
@@ -340,7 +338,9 @@ def _broken(name: str, namespace: str, missing: Mapping[str, Any]) -> JsonDict:
         )
     caption = f"Service {name} has no ready endpoint."
     for finding in findings:
-        caption = f"{finding.text[0].upper()}{finding.text[1:]}. Check with: {finding.evidence.command}"
+        caption = (
+            f"{finding.text[0].upper()}{finding.text[1:]}. Check with: {finding.evidence.command}"
+        )
     frame = Frame("missing", "", caption, 110, [Placed("link", pool.add(shapes), 0, 0)])
     return _story(f"No endpoints for Service {name}", [f"namespace {namespace}"], pool, [frame])
 

@@ -8,15 +8,14 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from dataclasses import dataclass
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from labkit.client.diagnosis.kube_facts import Cluster
 from labkit.base.kubeapi.endpoint_slices import endpoints_in, group_by_service
 from labkit.base.kubeapi.metadata import labels_of
-from labkit.base.kubeapi.pods import is_ready_for_traffic
 from labkit.base.types import Json, JsonDict
+from labkit.client.diagnosis.kube_facts import Cluster
 from labkit.views.common.packet_ends import ends, reply_ends
 
 _REQUEST = re.compile(r"(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) (/|\*|http)")

@@ -5,15 +5,21 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.client.diagnosis.kube_facts import cluster_of
-from labkit.client.diagnosis.kube_services import no_endpoints
-from labkit.views.request.state import MissingLink
 from labkit.base.kubeapi.endpoint_slices import SLICES
 from labkit.base.kubeapi.gateway_api import GATEWAY_NAME_LABEL, HTTP_ROUTES
+from labkit.client.diagnosis.kube_facts import cluster_of
+from labkit.client.diagnosis.kube_services import no_endpoints
 from labkit.views.common.diagram import NET
 from labkit.views.common.frames import describe, still
 from labkit.views.request.picture import read, request_story
-from labkit.views.request.state import endpoints_of, legs_of, missing_link, outcome_of, services_at
+from labkit.views.request.state import (
+    MissingLink,
+    endpoints_of,
+    legs_of,
+    missing_link,
+    outcome_of,
+    services_at,
+)
 from tests.unit.cluster.kube.slices import slice_of
 
 WEB, NGINX, API = "10.244.1.2", "10.244.0.4", "10.244.0.3"
@@ -151,7 +157,9 @@ def test_a_selector_that_matches_nothing_is_the_missing_link():
     pod = {"metadata": {"namespace": "default", "name": "web-x", "labels": {"app": "web"}}}
     cluster = cluster_of([pod])
     assert "app=wbe, matches no Pod; web-x has app=web" in no_endpoints(cluster, service).text
-    assert missing_link(cluster, service) == MissingLink(selector="app=wbe", pods=[], near=["app=web"])
+    assert missing_link(cluster, service) == MissingLink(
+        selector="app=wbe", pods=[], near=["app=web"]
+    )
     service["spec"]["selector"] = {"app": "web"}
     assert "has no ready Pod" in no_endpoints(cluster, service).text
     assert missing_link(cluster, service).pods == ["web-x"]

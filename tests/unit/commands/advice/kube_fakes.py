@@ -16,7 +16,9 @@ class FakeCluster:
     """Serves lists of objects, and the same log for every container."""
 
     def __init__(self, *documents, log=""):
-        self.objects = [yaml.safe_load(text) if isinstance(text, str) else text for text in documents]
+        self.objects = [
+            yaml.safe_load(text) if isinstance(text, str) else text for text in documents
+        ]
         for obj in self.objects:
             defaults = {"namespace": "default", "creationTimestamp": "2026-01-01T00:00:00Z"}
             obj["metadata"] = {**defaults, "uid": obj["metadata"]["name"], **obj["metadata"]}

@@ -5,6 +5,7 @@ import shlex
 from contextlib import closing
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
@@ -12,7 +13,7 @@ from labkit.base.errors import NotFound
 from labkit.client import Client
 from labkit.client.diagnosis.practice import set_unsolved_drill
 from labkit.commands.advice.docker import advise_on_docker, remark_on_docker
-from labkit.commands.advice.kube_objects import hint_after_describe, hint_after_get
+from labkit.commands.advice.kube_objects import hint_after_get
 from labkit.commands.advice.messages import advise_unasked
 from labkit.commands.compose.execution.conditions import last_probe
 from labkit.commands.kubectl.suggestions import advise_on_kubectl, hint_for_error
@@ -20,6 +21,8 @@ from labkit.commands.surface import BufferSurface
 from labkit.records.labs.drill_records import record_path
 from labkit.records.labs.incident_records import IncidentRecord, save_incident
 from tests.support.fake_lab import FakeLab
+
+from .kube_fakes import FakeCluster
 
 # No name below is the incident's: a fault can show in any object.
 POD = {
@@ -30,12 +33,11 @@ POD = {
 CRASHED = {
     "kind": "Pod",
     "metadata": POD,
-    "spec": {"containers": [{"name": "main", "command": ["proxy-b4711"]}]},
-    "status": {
-        "containerStatuses": [
-            {"name": "main", "state": {"waiting": {"message": 'secret "key-4711" not found'}}}
-        ]
+    "spec": {
+        "nodeName": "a",
+        "containers": [{"name": "main", "envFrom": [{"secretRef": {"name": "key-4711"}}]}],
     },
+    "status": {"phase": "Pending"},
 }
 EXITED = {
     "Id": "1",
@@ -72,12 +74,16 @@ def kubectl(line, output, *, has_failed=True):
     def query(argv):
         return json.dumps(CRASHED) if "json" in argv else "configmap/prices-4711"
 
-    return advise_on_kubectl(line, tuple(shlex.split(line)), output, query, has_failed=has_failed)
+    cluster = SimpleNamespace(client=FakeCluster(CRASHED))
+    with mock.patch("labkit.commands.advice.kubectl.selected_cluster", return_value=cluster):
+        return advise_on_kubectl(
+            line, tuple(shlex.split(line)), output, query, has_failed=has_failed
+        )
 
 
 def shown(hint_after, plural, *args):
     surface = BufferSurface()
-    client = SimpleNamespace(context=SimpleNamespace(namespace="default"))
+    client = FakeCluster()
     kind = SimpleNamespace(plural=plural, full=plural)
     hint_after(SimpleNamespace(surface=surface, client=client), kind, *args)
     return "".join(surface.hints)
@@ -90,10 +96,7 @@ ENDPOINTS = {
 HEALTH = {"Config": {"Healthcheck": {"Test": ["CMD", "wget", "localhost:4711"]}}, "State": {}}
 DIAGNOSES = {
     "get": (lambda: shown(hint_after_get, "endpoints", ENDPOINTS), "has no endpoints"),
-    "describe": (
-        lambda: shown(hint_after_describe, "jobs", CRASHED, 'Warning secret "key-4711" not found'),
-        "key-4711",
-    ),
+    "describe": (lambda: FakeCluster(CRASHED).describe(), "key-4711"),
     "logs": (lambda: kubectl("logs kube-proxy", "", has_failed=False), "key-4711"),
     "similar name": (
         lambda: kubectl("get cm prices", 'Error (NotFound): configmaps "prices" not found'),

@@ -98,7 +98,11 @@ def pod(status=None, **spec):
     ("message", "spec", "remedy"),
     [
         ("1 node(s) were unschedulable", "{unschedulable: true}", "uncordon"),
-        ("1 node(s) had untolerated taint", "{taints: [{key: a, effect: NoSchedule}]}", "toleration"),
+        (
+            "1 node(s) had untolerated taint",
+            "{taints: [{key: a, effect: NoSchedule}]}",
+            "toleration",
+        ),
     ],
 )
 def test_only_a_cordoned_node_is_to_be_uncordoned(message, spec, remedy):
@@ -145,7 +149,9 @@ def test_a_policy_is_named_only_if_the_policies_together_refuse_something(specs,
 
 
 def test_an_expired_certificate_is_named_and_no_other_secret_is_read():
-    certificate = Authority.create("old", NOW - timedelta(days=9), timedelta(days=1)).certificate
+    certificate = Authority.create(
+        "old", NOW - timedelta(days=9), lifetime=timedelta(days=1)
+    ).certificate
     data = {"tls.crt": base64.b64encode(certificate).decode()}
     cluster = FakeCluster(
         "{kind: Ingress, metadata: {name: web}, spec: {tls: [{secretName: old}]}}",
@@ -162,7 +168,11 @@ def test_an_expired_certificate_is_named_and_no_other_secret_is_read():
 
 def exited(code):
     ended = {"terminated": {"exitCode": code}}
-    return {"restartCount": 2, "state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": ended}
+    return {
+        "restartCount": 2,
+        "state": {"waiting": {"reason": "CrashLoopBackOff"}},
+        "lastState": ended,
+    }
 
 
 def pod_with(field, status, phase="Running", **spec):
@@ -204,7 +214,9 @@ def test_advice_does_not_send_the_reader_of_a_log_to_that_log():
 
 
 def test_a_healthy_pod_costs_no_request():
-    cluster = FakeCluster(pod({"conditions": READY, "containerStatuses": [{"name": "main", **RUNS}]}))
+    cluster = FakeCluster(
+        pod({"conditions": READY, "containerStatuses": [{"name": "main", **RUNS}]})
+    )
     assert not cluster.describe()
     assert not cluster.requests
 
@@ -222,7 +234,9 @@ def test_a_healthy_pod_costs_no_request():
         ("pre-install", "settings", "deployed", False),
     ],
 )
-def test_a_hook_that_needs_a_secret_of_its_chart_is_told_the_order(event, in_chart, status, is_order):
+def test_a_hook_that_needs_a_secret_of_its_chart_is_told_the_order(
+    event, in_chart, status, is_order
+):
     release = {
         "manifest": f"---\n# Source: shop\nkind: Secret\nmetadata: {{name: {in_chart}}}\n",
         "hooks": [{"kind": "Job", "name": "schema", "events": [event]}],
@@ -231,7 +245,10 @@ def test_a_hook_that_needs_a_secret_of_its_chart_is_told_the_order(event, in_cha
     record = {
         "kind": "Secret",
         "type": "helm.sh/release.v1",
-        "metadata": {"name": "shop.v1", "labels": {"name": "shop", "version": "1", "status": status}},
+        "metadata": {
+            "name": "shop.v1",
+            "labels": {"name": "shop", "version": "1", "status": status},
+        },
         "data": {"release": stored.decode()},
     }
     hook = pod(containers=[{"name": "main", "envFrom": [{"secretRef": {"name": "settings"}}]}])
