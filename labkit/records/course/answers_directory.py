@@ -15,7 +15,7 @@ from pathlib import Path
 
 from labkit.base.errors import CommandError
 from labkit.base.files.stored_file import locked, replace_file
-from labkit.base.lab.paths import LabPaths
+from labkit.base.lab.paths import learner_home
 from labkit.records.course.course_copy import STATE, copy_around, last_copy, remember_copy
 from labkit.records.course.course_directory import SOURCE, builtin_course, course_files
 
@@ -79,7 +79,7 @@ def _own_course() -> Path | None:
 
 
 def _in_home() -> Path:
-    return LabPaths.from_environment().own.home / "answers"
+    return learner_home() / "answers"
 
 
 def _in_copy(folder: Path) -> Path:

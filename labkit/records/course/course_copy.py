@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from labkit.base.files.stored_file import replace_file
-from labkit.base.lab.paths import LabPaths
+from labkit.base.lab.paths import learner_home
 
 MARK = ".labkit-course.json"
 """The file that makes a directory a course copy."""
@@ -82,7 +82,7 @@ def _create(path: Path, text: str) -> None:
 
 
 def _pointer() -> Path:
-    return LabPaths.from_environment().own.home / "course-copy"
+    return learner_home() / "course-copy"
 
 
 def _is_copy(directory: Path) -> bool:

@@ -149,7 +149,7 @@ def test_open_forwards_to_the_selected_clusters_service(monkeypatch, line, expec
 
 def test_load_looks_in_the_contexts_namespace(cluster, monkeypatch):
     target = ClusterTarget(cluster.client, is_lab=False)  # a client that the fixture closes
-    monkeypatch.setattr("labkit.client.targets.views.other_cluster", lambda: target)
+    monkeypatch.setattr("labkit.client.targets.views.other_cluster", lambda _: target)
     with pytest.raises(Conflict, match="Service wrong: it has no address outside its cluster"):
         load.run(["deployment/web"], None, BufferSurface())
 
