@@ -9,8 +9,8 @@ import traceback
 from pathlib import Path
 
 from labkit.base.errors import CommandError
-from labkit.base.lab.paths import learner_home
 from labkit.base.version import __version__
+from labkit.records.course.course_copy import learner_home
 
 _LOG_NAME = "client-errors.log"
 _LOG_MAX_BYTES = 1 << 20

@@ -188,10 +188,5 @@ class LabPaths:
         self.prepare()
 
 
-def learner_home() -> Path:
-    """Return the home of what belongs to the person, whichever lesson's lab a command works on."""
-    return LabPaths.from_environment().own.home
-
-
 def _has_room_for_sockets(run: Path) -> bool:
     return len(os.fsencode(run / "nodes" / ("n" * 32) / "docker.sock")) <= MAX_SOCKET_PATH

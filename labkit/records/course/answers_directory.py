@@ -15,8 +15,13 @@ from pathlib import Path
 
 from labkit.base.errors import CommandError
 from labkit.base.files.stored_file import locked, replace_file
-from labkit.base.lab.paths import learner_home
-from labkit.records.course.course_copy import STATE, copy_around, last_copy, remember_copy
+from labkit.records.course.course_copy import (
+    STATE,
+    copy_around,
+    last_copy,
+    learner_home,
+    remember_copy,
+)
 from labkit.records.course.course_directory import SOURCE, builtin_course, course_files
 
 _selected: ContextVar[Path | None] = ContextVar("course_copy", default=None)

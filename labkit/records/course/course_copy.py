@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from labkit.base.files.stored_file import replace_file
-from labkit.base.lab.paths import learner_home
+from labkit.base.lab.paths import LabPaths
 
 MARK = ".labkit-course.json"
 """The file that makes a directory a course copy."""
@@ -29,6 +29,11 @@ _GITATTRIBUTES = """\
 /.labkit/source.log merge=union
 .labkit-id merge=union
 """
+
+
+def learner_home() -> Path:
+    """Return the home of what belongs to the person, whichever lesson's lab a command works on."""
+    return LabPaths.from_environment().own.home
 
 
 def copy_around(path: Path) -> Path | None:

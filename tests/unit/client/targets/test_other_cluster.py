@@ -10,8 +10,10 @@ import pytest
 import yaml
 
 from labkit.base.errors import Conflict
+from labkit.client import LabClient
 from labkit.client.kube import KubeClient
 from labkit.client.kube_api import KubeError
+from labkit.client.selection import Selection
 from labkit.client.targets.selection import ClusterTarget, NeedsLab
 from labkit.commands.lab import kube, load
 from labkit.commands.surface import BufferSurface
@@ -151,7 +153,7 @@ def test_load_looks_in_the_contexts_namespace(cluster, monkeypatch):
     target = ClusterTarget(cluster.client, is_lab=False)  # a client that the fixture closes
     monkeypatch.setattr("labkit.client.targets.views.other_cluster", lambda _: target)
     with pytest.raises(Conflict, match="Service wrong: it has no address outside its cluster"):
-        load.run(["deployment/web"], None, BufferSurface())
+        load.run(["deployment/web"], LabClient(Selection.from_environment()), BufferSurface())
 
 
 def test_a_view_looks_in_the_contexts_namespace():
