@@ -24,7 +24,7 @@ _USES_LISTS = re.compile(r"\b(apt|apk)\b")
 
 def has_registry() -> bool:
     """Return whether the user lets the lab ask a registry for official images."""
-    return os.environ.get("LABKIT_OFFLINE", "") in ("", "0")
+    return os.getenv("LABKIT_OFFLINE", "") in ("", "0")
 
 
 def download_images(names: Sequence[str], own: Client, say: Callable[[str], None]) -> list[str]:

@@ -13,7 +13,7 @@ from labkit.records.exam_journal import refuse_during_exam
 def find_exercise(exercise: str | None = None, directory: Path | None = None) -> Path:
     """Return an exercise's directory, given its name or number or the notebook's directory."""
     refuse_during_exam("a check, a hint or a rehearsal")
-    requested = exercise or os.environ.get("LABKIT_EXERCISE") or ""
+    requested = exercise or os.getenv("LABKIT_EXERCISE") or ""
     here = directory or Path.cwd()
     if not requested:
         if (here / "checks.py").is_file():

@@ -20,6 +20,7 @@ import traceback
 from pathlib import Path
 from typing import Any
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import Forbidden, LabkitError
 from labkit.grading.cell_runner import session_engine
 from labkit.grading.sandbox.outputs import CellOutputs
@@ -91,12 +92,12 @@ class LabkitEngine:
         }
         limits = {name: value for name, value in requested.items() if value}
         if not own_lab:
-            _run_unconfined(nb_man, kernel_name, {**os.environ, SETTING: "off"}, limits, kwargs)
+            _run_unconfined(nb_man, kernel_name, {**ENVIRONMENT, SETTING: "off"}, limits, kwargs)
             return
         obstacle = _grade(nb_man, saved, limits, {**kwargs, "kernel_name": kernel_name})
         if not obstacle:
             return
-        if os.environ.get(TRUST_VARIABLE) != "1":
+        if os.getenv(TRUST_VARIABLE) != "1":
             raise Forbidden(
                 f"cannot run the notebook in the sandbox: {obstacle}",
                 hint="for a mark, set LABKIT_EXERCISE to your own directory of the exercise; to "

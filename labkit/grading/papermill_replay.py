@@ -61,7 +61,7 @@ def grade_notebook(
         try:
             grader = stack.enter_context(open_grader(exercise))
         except NoSandbox as error:
-            if os.environ.get("LABKIT_EXERCISE"):  # the caller asked for a mark
+            if os.getenv("LABKIT_EXERCISE"):  # the caller asked for a mark
                 raise
             return error.message
         submission = _submission(data, directory, exercise)

@@ -31,7 +31,7 @@ def trusted_exercise(
     `submitted` has the directories of the notebook and its files. Until `stack` closes, the working
     directory is in no course of the student's. Raises LabkitError.
     """
-    requested = os.environ.get("LABKIT_EXERCISE", "")
+    requested = os.getenv("LABKIT_EXERCISE", "")
     if not requested and not any(cell.grade_id for cell in notebook.cells):
         return None
     refuse_during_exam("a check, a hint or a rehearsal")
@@ -66,7 +66,7 @@ def _trusted_course(submitted: Sequence[Path]) -> Path | None:
     root = course.parent if course.name == SOURCE else course
     if course == builtin_course() or not _holds(root.resolve(), submitted):
         return course
-    configured = os.environ.get("LABKIT_COURSE", "")
+    configured = os.getenv("LABKIT_COURSE", "")
     return Path(configured).resolve() if os.path.isdir(configured) else None
 
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-import os
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.lab.machine_ports import Port
 from labkit.base.lab.paths import LabPaths
 from labkit.base.network.host_socket import HOST_SOCKET_ENV, ask_host
@@ -25,7 +25,7 @@ async def ask_lessons_for_ports(paths: LabPaths, ports: Sequence[Port]) -> None:
 
 async def is_in_other_lab(paths: LabPaths, port: Port) -> bool:
     """Return whether the personal lab, or another lesson's, listens on a port of the machine."""
-    if HOST_SOCKET_ENV in os.environ:  # their sockets are outside this lab's own kernel
+    if HOST_SOCKET_ENV in ENVIRONMENT:  # their sockets are outside this lab's own kernel
         return await asyncio.to_thread(ask_host, f"other-lab {port[0]} {port[1]}") == "yes"
     for other in (paths.own, *(lab.paths for lab in all_labs(paths))):
         if other.home != paths.home:

@@ -11,6 +11,7 @@ import sys
 from pathlib import Path
 from typing import IO, NamedTuple
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import SystemFailure
 from labkit.base.linux.syscalls import pidfd_open, pidfd_send_signal
 from labkit.daemon.controlplane.directory import ClusterDirectory
@@ -54,7 +55,7 @@ def spawn(
     """Start a control process; return its PID and its status pipe. Raises SystemFailure."""
     read_end, write_end = os.pipe2(os.O_CLOEXEC)
     environment = {
-        **os.environ,
+        **ENVIRONMENT,
         "LABKIT_HOME": str(folder.paths.home),
         "LABKIT_RUN": str(folder.paths.run),
     }

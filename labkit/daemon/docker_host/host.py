@@ -86,7 +86,7 @@ async def open_host(
         await asyncio.to_thread(restore_owners, data)
     cache = open_cache(paths)
     images = await asyncio.to_thread(
-        ImageStore, data, shared=shared_images(), lender=lender, cache=cache
+        ImageStore, data, shared=shared_images(paths), lender=lender, cache=cache
     )
     if node == _DEFAULT and cache.pool is None and paths.own == paths:
         await asyncio.to_thread(cache.add_missing, images)
@@ -124,7 +124,7 @@ async def open_host(
     return Host(node, namespaces, engine, runtime, images, groups, packages)
 
 
-def shared_images() -> list[Path]:
+def shared_images(paths: LabPaths) -> list[Path]:
     """Return the additional read-only image stores (LABKIT_SHARED_IMAGES, separated like PATH)."""
-    stores = [Path(path) for path in os.environ.get("LABKIT_SHARED_IMAGES", "").split(":") if path]
-    return stores + blob_link_stores(LabPaths.from_environment())
+    stores = [Path(path) for path in os.getenv("LABKIT_SHARED_IMAGES", "").split(":") if path]
+    return stores + blob_link_stores(paths)

@@ -10,19 +10,16 @@ from __future__ import annotations
 import os
 from importlib import import_module
 
-_CA_FILE_VARIABLE = "SSL_CERT_FILE"
+from labkit.base.environment import ENVIRONMENT, replace_environment
 
 
 def import_aiohttp() -> None:
     """Import aiohttp. Call this before any other import of it, and before any thread starts a
     program or creates an SSL context.
     """
-    before = os.environ.get(_CA_FILE_VARIABLE)
-    os.environ[_CA_FILE_VARIABLE] = os.devnull
+    before = dict(ENVIRONMENT)
+    replace_environment({**before, "SSL_CERT_FILE": os.devnull})
     try:
         import_module("aiohttp")
     finally:
-        if before is None:
-            del os.environ[_CA_FILE_VARIABLE]
-        else:
-            os.environ[_CA_FILE_VARIABLE] = before
+        replace_environment(before)

@@ -204,12 +204,15 @@ class NodeFileSystem:
 
     def _engine_mounts(self) -> list[NodeMount]:
         """Return what the node's engine refers to by its path on the machine."""
-        layer_stores = [self._paths.host_data(), *_shared_image_stores()]
+        from labkit.daemon.docker_host.host import shared_images
+
+        shared_stores = [path.absolute() for path in shared_images(self._paths)]
+        layer_stores = [self._paths.host_data(), *shared_stores]
         read_only = [self._socket.parent, shim_path().parent]
         read_only += [store / "overlay2" for store in layer_stores]
         # A layer may be a link into the learner's cache, or into that of a shared store's lab.
         pools = {LayerPool(self._paths.image_cache).directory}
-        for store in _shared_image_stores():
+        for store in shared_stores:
             links = filter(Path.is_symlink, store.glob("overlay2/*"))
             pools.update(link.readlink().parent for link in links)
         read_only += sorted(pools)
@@ -217,12 +220,6 @@ class NodeFileSystem:
             NodeMount(str(self._data), str(self._data)),
             *(NodeMount(str(path), str(path), True) for path in read_only if path.exists()),
         ]
-
-
-def _shared_image_stores() -> list[Path]:
-    from labkit.daemon.docker_host.host import shared_images
-
-    return [path.absolute() for path in shared_images()]
 
 
 def _close(host: HostNamespaces) -> None:

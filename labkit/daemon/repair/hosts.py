@@ -104,10 +104,10 @@ def _restore_loans(home: Path, root: Path, index: ImageIndex) -> None:
             index.lend([row[0] for row in rows], os.path.relpath(node / "docker", root))
 
 
-def repair_layers(host: Path) -> Iterator[str]:
+def repair_layers(paths: LabPaths, host: Path) -> Iterator[str]:
     """Compare all layers of a host with their blobs, and unpack the damaged ones again."""
-    cache = open_cache(LabPaths.from_environment())
-    with closing(ImageStore(host / "docker", shared=shared_images(), cache=cache)) as store:
+    cache = open_cache(paths)
+    with closing(ImageStore(host / "docker", shared=shared_images(paths), cache=cache)) as store:
         local_layers = [layer.diff_id for layer in store.index.layers() if not layer.root]
         for diff_id in store.repair_layers(local_layers):
             yield f"Layer {short_id(diff_id)} of host {host.name} was damaged. Unpacked it again."

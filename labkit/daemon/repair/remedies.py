@@ -59,7 +59,7 @@ def _repair(paths: LabPaths) -> Iterator[str]:
     for damage in clusters.find_unreadable_stores(paths.home):
         yield from _apply(damage, lost)
     for host in host_directories(paths.home):
-        yield from hosts.repair_layers(host)
+        yield from hosts.repair_layers(paths, host)
     if lost.is_used:
         yield f"The damaged files are kept in {lost.directory}."
 

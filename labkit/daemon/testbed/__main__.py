@@ -11,8 +11,10 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.linux import syscalls as sc
 from labkit.base.types import JsonDict
 from labkit.daemon.testbed import inspection
@@ -36,13 +38,14 @@ class Supervisor:
         self._directory = str(file.parent)
         self._slowdown = max(1.0, time.process_time() / _USUAL_IMPORTS_S)
         self._jobs: dict[int, Job] = {}
-        _install_command(file)
+        self._environment = _install_command(file)
         # As systemd does, so that the learner's code is right on an ordinary machine too.
         sc.mount("none", "/", flags=sc.MS_REC | sc.MS_SHARED)
         self._mounts = os.open("/proc/self/ns/mnt", os.O_RDONLY)
         self.host = subprocess.Popen(
             ["labkit-testbed"],
             executable="sh",
+            env=self._environment,
             stdin=subprocess.PIPE,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
@@ -56,7 +59,8 @@ class Supervisor:
         sc.drop_bounding(ALL_CAPABILITIES.index("CAP_SYS_PTRACE"))
 
     def start(self, argv: list[str]) -> int:
-        job = inspection.inside([self._mounts], lambda: Job(argv, self._directory, self._slowdown))
+        start_job = partial(Job, argv, self._directory, self._environment, self._slowdown)
+        job = inspection.inside([self._mounts], start_job)
         self._jobs[job.pid] = job
         return job.pid
 
@@ -64,14 +68,17 @@ class Supervisor:
         return self._jobs[pid].wait(limit_s, idle_s, command)
 
 
-def _install_command(file: Path) -> None:
-    """Put the learner's file on PATH, under its name without the suffix."""
+def _install_command(file: Path) -> dict[str, str]:
+    """Return an environment whose PATH has the learner's file, without its suffix."""
     _COMMANDS.mkdir()
     command = _COMMANDS / file.stem
     command.write_text(f'#!/bin/sh\nexec {shlex.join([sys.executable, "-u", str(file)])} "$@"\n')
     command.chmod(0o755)
-    os.environ["PATH"] = f"{_COMMANDS}:{os.environ['PATH']}"
-    os.environ["LABKIT_TESTBED"] = "1"  # the given file refuses to run anywhere else
+    return {
+        **ENVIRONMENT,
+        "PATH": f"{_COMMANDS}:{ENVIRONMENT['PATH']}",
+        "LABKIT_TESTBED": "1",  # the given file refuses to run anywhere else
+    }
 
 
 def _create_bridge() -> str:

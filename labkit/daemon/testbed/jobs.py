@@ -46,7 +46,9 @@ def sample_activity() -> Activity:
 class Job:
     """A command, started in the namespaces of the calling thread, and the end of its output."""
 
-    def __init__(self, argv: list[str], directory: str, slowdown: float) -> None:
+    def __init__(
+        self, argv: list[str], directory: str, environment: dict[str, str], slowdown: float
+    ) -> None:
         self._slowdown = slowdown
         self._pipe, writer = os.pipe()
         os.set_blocking(self._pipe, False)
@@ -55,6 +57,7 @@ class Job:
             self._process = subprocess.Popen(
                 argv,
                 cwd=directory,
+                env=environment,
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,

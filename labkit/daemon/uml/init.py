@@ -24,6 +24,7 @@ from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Any
 
+from labkit.base.environment import ENVIRONMENT, replace_environment
 from labkit.base.lab.paths import LabPaths
 from labkit.base.linux.hostfs import mount_hostfs
 from labkit.base.network.host_socket import HOST_SOCKET_ENV
@@ -86,8 +87,7 @@ def _boot_and_run() -> None:
     boot_config = json.loads(read_boot_config(memory))
     home, run = Path(boot_config["home"]), Path(boot_config["run"])
     socket_path = run / "machine.sock"
-    os.environ.clear()
-    os.environ.update(boot_config["environment"])
+    replace_environment(boot_config["environment"])  # also for the programs that set up the kernel
     socket.sethostname(boot_config["hostname"])
     host_run = mounts.mount_lab(home, run)
     for directory in boot_config.get("writable", ()):
@@ -107,18 +107,20 @@ def _boot_and_run() -> None:
     wire = RingTransport(memory, serial_fd, inner=True)
     wire.wake_peer()  # the host waits for this first wake-up
     work: Workload
-    os.environ["TMPDIR"] = mounts.make_temporary(home)
+    environment = {**ENVIRONMENT, "TMPDIR": mounts.make_temporary(home)}
     if "command" in boot_config:
+        replace_environment(environment)
         work = Command(
             boot_config["command"], boot_config["folder"], stream="stream" in boot_config
         )
     else:
         # A command's ports are not published on the host.
-        os.environ[HOST_SOCKET_ENV] = str(socket_path)
+        environment[HOST_SOCKET_ENV] = str(socket_path)
         mounts.allow_writable_binds()
         mounts.mount_caches(LabPaths(home, run))
         if not mounts.sees_changes(run):
-            kernel_selection.add_missing(_STALE_FILES)
+            kernel_selection.add_missing(environment, _STALE_FILES)
+        replace_environment(environment)
         log = home / MACHINE / "labkitd.log"
         work = Daemon([*boot_config["arguments"], f"--log-file={log}"], home)
     _run_relay(wire, work, home, host_run, listener, boot_config.get("host_sockets", ()))

@@ -45,7 +45,7 @@ def find_kernel() -> Path:
     if reason := why_impossible():
         raise Unsupported(reason, hint=OTHER_MACHINE)
     program = installed_kernel()
-    configured = os.environ.get("LABKIT_LINUX")
+    configured = os.getenv("LABKIT_LINUX")
     if program is None:
         reason = "User-Mode Linux is not installed"
         if configured:
@@ -230,7 +230,7 @@ def command(
         "con0": "null,fd:1",
         "uml_dir": str(run),
         "umid": NAME,
-        "PYTHONPATH": os.environ.get("PYTHONPATH", ""),
+        "PYTHONPATH": os.getenv("PYTHONPATH", ""),
         "init": sys.executable,
     }
     pairs = [f"{name}={_quoted(value)}" for name, value in values.items() if value]

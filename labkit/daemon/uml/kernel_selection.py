@@ -36,7 +36,7 @@ class HostInfo:
 
 def requested_kernel() -> str:
     """Return LABKIT_KERNEL: own, machine or auto. Raises InvalidParameter for any other value."""
-    value = os.environ.get("LABKIT_KERNEL") or "auto"
+    value = os.getenv("LABKIT_KERNEL") or "auto"
     if value not in ("own", "machine", "auto"):
         raise InvalidParameter(
             f"invalid value LABKIT_KERNEL={value}", hint="use own, machine or auto"
@@ -79,13 +79,13 @@ def is_chosen(kernel: str, mode: str, found: str) -> bool:
 
 def inside() -> HostInfo | None:
     """Return the host's details when running in a UML kernel, or None in the host's kernel."""
-    reason = os.environ.get(INSIDE)
+    reason = os.getenv(INSIDE)
     if reason is None:
         return None
-    missing = tuple(map(tuple, json.loads(os.environ.get(MISSING, "[]"))))
-    return HostInfo(reason, int(os.environ.get(MACHINE_PID, "0")), missing)
+    missing = tuple(map(tuple, json.loads(os.getenv(MISSING, "[]"))))
+    return HostInfo(reason, int(os.getenv(MACHINE_PID, "0")), missing)
 
 
-def add_missing(missing: Missing) -> None:
-    """Record a missing host feature. Called in the UML kernel before labkitd starts."""
-    os.environ[MISSING] = json.dumps([*json.loads(os.environ[MISSING]), missing])
+def add_missing(environment: dict[str, str], missing: Missing) -> None:
+    """Record a missing host feature in the environment with which labkitd will start."""
+    environment[MISSING] = json.dumps([*json.loads(environment[MISSING]), missing])

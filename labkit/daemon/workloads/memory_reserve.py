@@ -57,7 +57,7 @@ class MemoryReserve:
 
 
 def _reserve_bytes() -> int:
-    setting = os.environ.get("LABKIT_MEMORY_RESERVE")
+    setting = os.getenv("LABKIT_MEMORY_RESERVE")
     if not setting:
         return min(_DEFAULT_BYTES, os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") // 8)
     try:

@@ -90,7 +90,7 @@ def check(
     if is_grading():
         if stage is None and (request_check := getattr(_shell(), "request_check", None)):
             request_check()
-        return Report(exercise or os.environ.get("LABKIT_EXERCISE", ""), (), stage=stage)
+        return Report(exercise or os.getenv("LABKIT_EXERCISE", ""), (), stage=stage)
     folder = find_edition(exercise)
     world = local_world(folder.name, seed=seed, folder=folder)
     if level is None:

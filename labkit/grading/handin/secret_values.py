@@ -13,6 +13,7 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.files.trees import paths_below
 from labkit.base.lab.paths import LabPaths
@@ -36,7 +37,7 @@ class RedactedWork:
         self._secrets = secrets = Secrets(supplied)
         for command in commands:
             secrets.find_in_inherited(command.environment)
-        secrets.find_in_variables(os.environ)
+        secrets.find_in_variables(ENVIRONMENT)
         for file in work.files:
             secrets.find_in_file(file.path, file.data)
         self._document = parse_notebook(work.notebook).document

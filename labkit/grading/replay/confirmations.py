@@ -31,5 +31,5 @@ def next_reply(question: str) -> str | None:
 
 @cache
 def _remaining() -> dict[str, list[str]]:
-    path = Path(STUDENT_HOME, os.environ.get("LABKIT_EXERCISE", ""), _FILE)
+    path = Path(STUDENT_HOME, os.getenv("LABKIT_EXERCISE", ""), _FILE)
     return dict(json.loads(path.read_bytes())) if path.exists() else {}

@@ -23,7 +23,7 @@ class NoSandbox(SystemFailure):
 
 def _own_kernel_reason(kernel: str) -> str:
     """Return why the machine's kernel is not used, or "" if it is. Raises NoSandbox."""
-    kernel = kernel or os.environ.get("LABKIT_KERNEL", "")
+    kernel = kernel or os.getenv("LABKIT_KERNEL", "")
     if kernel == "own":
         return "cannot grade here: a kernel of its own was asked for"
     try:

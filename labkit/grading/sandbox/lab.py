@@ -375,7 +375,7 @@ def _environments(exercise: Exercise, *, shared: bool) -> tuple[dict[str, str], 
             [str(Path(labkit.__file__).resolve().parent.parent), *_package_folders()]
         ),
         "PYTHONDONTWRITEBYTECODE": "1",
-        "TZ": os.environ.get("TZ", ""),
+        "TZ": os.getenv("TZ", ""),
     }
     lab = {**both, "HOME": "/tmp"}  # noqa: S108 - the sandbox's own
     if shared:

@@ -13,6 +13,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Self
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import SystemFailure
 from labkit.grading.sandbox.plan import Plan
 from labkit.grading.sandbox.session import ShellSession
@@ -59,11 +60,11 @@ class Zygote:
         parent_end, child_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self._socket = parent_end
         # An empty entry would mean the working directory, which may be one of the grader's.
-        python_path = (_package_parent(), os.environ.get("PYTHONPATH"))
+        python_path = (_package_parent(), os.getenv("PYTHONPATH"))
         # A fork keeps the zygote's first environment in /proc/self/environ, where a submission
         # could read the instructor's tokens.
         environment = {
-            **{k: v for k, v in os.environ.items() if _NEEDED_VARIABLES.fullmatch(k)},
+            **{k: v for k, v in ENVIRONMENT.items() if _NEEDED_VARIABLES.fullmatch(k)},
             "OPENBLAS_NUM_THREADS": "1",  # a threaded process cannot unshare a user namespace
             "MALLOC_ARENA_MAX": "1",  # a thread's own arena counts towards the address space limit
             "PYTHONPATH": os.pathsep.join(filter(None, python_path)),

@@ -28,6 +28,7 @@ import sys
 from dataclasses import replace
 from typing import Any
 
+from labkit.base.environment import replace_environment
 from labkit.base.lab.paths import WRITABLE_RUN
 from labkit.base.linux import syscalls as sc
 from labkit.client.kustomize import MISSING_RECORD
@@ -243,8 +244,7 @@ class _Lab:
         self._grader.close()
         os.closerange(3, 4096)
         os.setsid()
-        os.environ.clear()
-        os.environ.update(self._plan.lab_env)
+        replace_environment(self._plan.lab_env)
         os.chdir("/")
         sys.argv = ["labkitd"]
         runpy.run_module("labkit.daemon", run_name="__main__", alter_sys=True)
@@ -296,8 +296,7 @@ class _Lab:
             os.dup2(err, 2)
             os.close(out)
             os.close(err)
-            os.environ.clear()
-            os.environ.update({**self._plan.shell_env, "PWD": self._plan.cwd})
+            replace_environment({**self._plan.shell_env, "PWD": self._plan.cwd})
             os.chdir(self._plan.cwd)
             serve(socket.socket(fileno=control), self._plan.output_bytes)
         os.closerange(3, 4096)

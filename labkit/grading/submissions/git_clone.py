@@ -20,7 +20,7 @@ def last_commit_time(directory: Path) -> str:
     # The configuration may be the student's. `git log` would run the programs that it names, and
     # so would the fetch of a missing object, for which no protocol is allowed.
     command = ["git", f"--git-dir={repository}", "cat-file", "commit", "HEAD"]
-    environment = {"PATH": os.environ.get("PATH", os.defpath), "GIT_ALLOW_PROTOCOL": ""}
+    environment = {"PATH": os.getenv("PATH", os.defpath), "GIT_ALLOW_PROTOCOL": ""}
     try:
         process = subprocess.run(
             command, env=environment, capture_output=True, timeout=_TIMEOUT_S, check=True

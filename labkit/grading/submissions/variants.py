@@ -64,5 +64,5 @@ def variant_files(folder: Path, variants: Mapping[str, VariantRecord]) -> list[A
 
 def replayed_variants() -> dict[str, VariantRecord]:
     """In the sandbox, return the variants that the grader judges. Raises InvalidParameter."""
-    path = Path(STUDENT_HOME, os.environ.get("LABKIT_EXERCISE", ""), _FILE)
+    path = Path(STUDENT_HOME, os.getenv("LABKIT_EXERCISE", ""), _FILE)
     return parse_variants(json.loads(path.read_bytes())) if path.exists() else {}

@@ -46,7 +46,7 @@ _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm"}
 
 def proxy_variable(name: str) -> str:
     """Return a proxy variable of the daemon, as used by pulls and pushes, without credentials."""
-    value = os.environ.get(name) or os.environ.get(name.lower()) or ""
+    value = os.getenv(name) or os.getenv(name.lower()) or ""
     return re.sub(r"(?<=://)[^/@]+@", "xxxxx:xxxxx@", value)
 
 

@@ -82,7 +82,7 @@ def parser() -> str | None:
     """Return the path of apparmor_parser (Debian package apparmor), or None."""
     import shutil
 
-    return shutil.which("apparmor_parser", path=f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin")
+    return shutil.which("apparmor_parser", path=f"{os.getenv('PATH', '')}:/usr/sbin:/sbin")
 
 
 def default_profile(name: str) -> str:

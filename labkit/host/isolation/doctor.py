@@ -32,13 +32,12 @@ _NEEDED_FILES = 4096
 _USEFUL_CAPABILITIES = frozenset({"CAP_SYS_RESOURCE", "CAP_NET_ADMIN", "CAP_MKNOD", "CAP_BPF"})
 
 
-def examine(paths: LabPaths | None = None, probe: Probe | None = None) -> list[Finding]:
+def examine(paths: LabPaths, probe: Probe | None = None) -> list[Finding]:
     """Run all checks and return their findings, the mode first. Takes tens of milliseconds."""
-    lab_paths = paths or LabPaths.from_environment()
-    result = probe or run_probe(lab_paths)
+    result = probe or run_probe(paths)
     findings = list(result.reasons)
     for check in _CHECKS:
-        findings.extend(check(result, lab_paths))
+        findings.extend(check(result, paths))
     return findings
 
 
@@ -159,7 +158,7 @@ def _check_cgroups(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
         fix = SETUP_FIX
     yield Finding("cgroups", not missing, summary, meaning, fix)
     if probe.cgroup == "v2" and os.geteuid() != 0 and not delegated_service(find_layout()):
-        session = Path(os.environ.get("XDG_RUNTIME_DIR") or f"/run/user/{os.getuid()}", "bus")
+        session = Path(os.getenv("XDG_RUNTIME_DIR") or f"/run/user/{os.getuid()}", "bus")
         ok = session.exists() and shutil.which("busctl") is not None
         yield Finding(
             "systemd user session",

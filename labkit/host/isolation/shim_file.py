@@ -26,7 +26,7 @@ def shim_path() -> Path:
 
     Raises Unsupported if it has not been built.
     """
-    override = os.environ.get("LABKIT_SHIM")
+    override = os.getenv("LABKIT_SHIM")
     if override:
         return Path(override)
     return _require_program("labkit-shim")

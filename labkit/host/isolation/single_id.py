@@ -57,11 +57,11 @@ def with_single_id(process: ProcessSpec) -> ProcessSpec:
     return replace(process, env=env, uid=0, gid=0, groups=(), no_new_privs=no_new_privs)
 
 
-def set_owner(fd: int, uid: int, gid: int) -> None:
+def set_owner(fd: int, uid: int, gid: int, *, has_shared_id: bool) -> None:
     """Give a file to a container's user or group. With a shared ID, it is theirs already."""
     try:
         os.fchown(fd, uid, gid)
     except OSError as error:
         is_refused = error.errno in (errno.EINVAL, errno.EPERM, errno.ENOTSUP)
-        if not is_refused or not shares_single_id(LabPaths.from_environment()):
+        if not (is_refused and has_shared_id):
             raise

@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 from typing import Any
 
+from labkit.base.environment import ENVIRONMENT, replace_environment
 from labkit.base.output.cell_phase import SERVER_VARIABLE
 from labkit.jupyter.server.request import ROUTE
 
@@ -47,7 +48,7 @@ def _load_jupyter_server_extension(serverapp: Any) -> None:
     from labkit.jupyter.server.secret_path import hide_secret_path
     from labkit.jupyter.server.terminal_clients import serves_course
 
-    os.environ[SERVER_VARIABLE] = "1"
+    replace_environment({**ENVIRONMENT, SERVER_VARIABLE: "1"})  # Jupyter passes it on to kernels
     make_kernels_private(serverapp)
     hide_secret_path(serverapp)
     adopt_when_opened(serverapp)

@@ -15,7 +15,7 @@ COURSE_COPY = "labkit-course"
 
 def is_course_hub() -> bool:
     """Return whether JupyterHub has started this server for a learner."""
-    return bool(os.environ.get("JUPYTERHUB_USER")) and os.environ.get("LABKIT_HUB") != "off"
+    return bool(os.getenv("JUPYTERHUB_USER")) and os.getenv("LABKIT_HUB") != "off"
 
 
 def prepare_hub_user(root: Path, log: logging.Logger) -> None:
@@ -33,7 +33,7 @@ def prepare_hub_user(root: Path, log: logging.Logger) -> None:
             for notebook in mark.parent.glob("exercises/*/*.ipynb"):
                 adopt_notebook(notebook, log)
     try:
-        if not os.environ.get("LABKIT_COURSE"):
+        if not os.getenv("LABKIT_COURSE"):
             result = copy_course(root / COURSE_COPY)
             for notice in result.kept_notices():
                 log.info("labkit: %s", notice)

@@ -169,12 +169,12 @@ def _with_startup_file(command: list[str], startup: Path) -> tuple[list[str], di
             is_login = {"-l", "--login"} & set(options)  # a login shell ignores --rcfile
             return [shell, "-l", "-c", f"exec {join(argv)}"] if is_login else argv, {}
         case "zsh":
-            user_directory = os.environ.get("ZDOTDIR") or str(Path.home())
+            user_directory = os.getenv("ZDOTDIR") or str(Path.home())
             return command, {"ZDOTDIR": str(startup), "LABKIT_USER_RC": user_directory}
         case "fish":
             return [*command, "-C", join(["source", str(startup / "config.fish")])], {}
         case "sh" | "dash" | "ash":
-            user_file = os.environ.get("ENV", "")
+            user_file = os.getenv("ENV", "")
             return command, {"ENV": str(startup / "shrc"), "LABKIT_USER_RC": user_file}
     return ["/bin/sh", str(startup / "other"), *command], {}
 

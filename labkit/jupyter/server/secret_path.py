@@ -30,7 +30,7 @@ prints it again.</p>
 def choose_secret_path(serverapp: Any) -> None:
     """Set the base URL, unless the user has configured it or the login. An error is logged."""
     is_configured = any(_LOGIN_SETTINGS.intersection(keys) for keys in serverapp.config.values())
-    if is_configured or any(map(os.environ.get, _LOGIN_VARIABLES)):
+    if is_configured or any(map(os.getenv, _LOGIN_VARIABLES)):
         return
     runtime = Path(serverapp.runtime_dir)
     try:

@@ -18,7 +18,7 @@ from labkit.records.course.course_directory import is_course
 def serves_course(serverapp: Any) -> bool:
     """Return False for a Jupyter for other work, in which this extension loads too."""
     root = Path(serverapp.root_dir).resolve()
-    return bool(copy_around(root) or is_course(root) or os.environ.get("LABKIT_COURSE"))
+    return bool(copy_around(root) or is_course(root) or os.getenv("LABKIT_COURSE"))
 
 
 def add_clients(serverapp: Any) -> None:

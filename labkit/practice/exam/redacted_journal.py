@@ -7,13 +7,13 @@ student read it, so there a value that was typed stays, unless its format gives 
 
 from __future__ import annotations
 
-import os
 import zlib
 from base64 import b64decode, b64encode
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.client.lesson_variables import recorded_variables
 from labkit.lessons.recording.redaction import Secrets, is_outside_login, strings_in
 from labkit.practice.drills.drill import Drill
@@ -26,7 +26,7 @@ def redact_journal(
 ) -> list[ExamEntry]:
     """Return the entries of the exam in `directory` without secrets. `drills` are by task."""
     secrets = Secrets(_supplied_text(entries, directory, drills))
-    secrets.find_in_variables(os.environ)
+    secrets.find_in_variables(ENVIRONMENT)
     contents = {e["digest"]: b64decode(e["data"]) for e in entries if e["kind"] == "content"}
     logins = set()
     for entry in entries:

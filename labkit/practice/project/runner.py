@@ -49,7 +49,7 @@ def tail(text: str, count: int = 6) -> str:
 
 def is_lab_disposable() -> bool:
     """Return whether this process runs in the grader's sandbox."""
-    return is_grading() and os.environ.get("LABKIT_HOME") == LAB_HOME
+    return is_grading() and os.getenv("LABKIT_HOME") == LAB_HOME
 
 
 def stdout_of(result: ExecResult) -> str:

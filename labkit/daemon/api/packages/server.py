@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
 import socket
 import ssl
 import threading
@@ -23,6 +22,7 @@ from typing import TYPE_CHECKING
 from aiohttp import web
 from aiohttp.typedefs import Handler
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import Forbidden, LabkitError, NotFound
 from labkit.base.lab.package_index import (
     DISTRIBUTION_SERVERS,
@@ -94,10 +94,10 @@ def _check_sender(request: web.Request) -> None:
 def _with_sender_check(route: Route[None], method: str) -> Route[None]:
     async def handle(call: Call[None]) -> web.StreamResponse:
         _check_sender(call.request)
-        if RELAY_VARIABLE in os.environ:
+        if RELAY_VARIABLE in ENVIRONMENT:
             from labkit.daemon.api.packages.relay import relay
 
-            return await relay(call.request, os.environ[RELAY_VARIABLE])
+            return await relay(call.request, ENVIRONMENT[RELAY_VARIABLE])
         return await route.handler(call)
 
     return Route(method, route.path, handle)

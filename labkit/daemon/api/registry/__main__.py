@@ -10,7 +10,6 @@ from __future__ import annotations
 import argparse
 import asyncio
 import logging
-import os
 import signal
 import ssl
 import sys
@@ -20,6 +19,7 @@ from urllib.parse import urlsplit
 
 from aiohttp import web
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
 from labkit.daemon.api.registry.access import Access
 from labkit.daemon.api.registry.app import build_registry_app
@@ -136,7 +136,7 @@ async def _serve(options: argparse.Namespace) -> None:
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Serve until a signal arrives, and return the exit status."""
-    options = options_from(sys.argv[1:] if argv is None else argv, os.environ)
+    options = options_from(sys.argv[1:] if argv is None else argv, ENVIRONMENT)
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s")
     try:
         if options.collect_garbage:

@@ -49,6 +49,7 @@ from labkit.daemon.workloads.images import Images
 from labkit.daemon.workloads.node_mounts import path_on_node
 from labkit.daemon.workloads.runtime import Workloads
 from labkit.host.image.confined_fs import ConfinedRoot
+from labkit.host.isolation.single_id import shares_single_id
 from labkit.host.isolation.spec import HostNamespaces
 from labkit.host.network.dns.server import Forwarder
 
@@ -226,7 +227,8 @@ class Kubelet:
             ipaddress.IPv4Network(registration["every_pod"]),
             allocatable,
         )
-        volumes = Volumes(self._host, self._provisioned)
+        has_shared_id = shares_single_id(self._engine.paths.lab)
+        volumes = Volumes(self._host, self._provisioned, has_shared_id=has_shared_id)
         node_paths = None
         try:
             if self._has_own_root:

@@ -25,7 +25,6 @@ from pathlib import Path
 from labkit.base.errors import InvalidParameter, Unsupported
 from labkit.base.files.extraction import Extractor
 from labkit.base.kubeapi.quantity import amount
-from labkit.base.lab.paths import LabPaths
 from labkit.base.linux.hostfs import ensure_host_path_writable
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.volume_files import File, nested_mount_points
@@ -45,7 +44,7 @@ from labkit.host.image.confined_fs import (
 )
 from labkit.host.image.layers.walk import walk
 from labkit.host.isolation.node_root import unshared_note
-from labkit.host.isolation.single_id import set_owner, shares_single_id
+from labkit.host.isolation.single_id import set_owner
 from labkit.host.isolation.spec import HostNamespaces
 
 _KUBELET_DIR = "/var/lib/docker/kubelet"
@@ -68,12 +67,15 @@ _HOST_PATH_TYPES = {
 class Volumes:
     """The volume manager of one node."""
 
-    def __init__(self, host: HostNamespaces, provisioned: Path | None = None) -> None:
+    def __init__(
+        self, host: HostNamespaces, provisioned: Path | None = None, *, has_shared_id: bool = False
+    ) -> None:
         """Create the volume manager. `provisioned` is the directory in the lab's home that holds
         the data of claims.
         """
         self._host = host
         self._provisioned = provisioned
+        self._has_shared_id = has_shared_id
         self._bind_lock = asyncio.Lock()
 
     def _local_path(self, path: str) -> Path:
@@ -137,7 +139,7 @@ class Volumes:
             # With the setgid bit, new files belong to the fsGroup too.
             os.fchmod(directory, 0o2777 if group is not None else 0o777)
             if group is not None:
-                _set_group(directory, int(group))
+                _set_group(directory, int(group), self._has_shared_id)
         self._files.open_file(marker, write=True).close()
 
     def exists(self, pod: Json, volume: Json) -> bool:
@@ -191,7 +193,7 @@ class Volumes:
 
     def change_group(self, source: str, group: int, policy: str | None) -> str:
         """Give the files of a claimed volume to a group. Return why that is impossible, or ""."""
-        if shares_single_id(LabPaths.from_environment()):
+        if self._has_shared_id:
             return ""  # every container owns them already
         try:
             with self._files.open("/") as root, self._files.open(source, O_DIRECTORY_FLAGS) as fd:
@@ -230,7 +232,7 @@ class Volumes:
             for file in files:
                 with extractor.new_file(f"{new_dir}/{_relative(file.path)}") as opened:
                     opened.write(file.text)
-                    _set_owner_and_mode(opened.fileno(), file, group)
+                    _set_owner_and_mode(opened.fileno(), file, group, self._has_shared_id)
             old_dir = resolve_in_root(directory, "..data") if "..data" in links else ""
             extractor.symlink("..data", new_dir)
             top_level = {_relative(file.path).parts[0] for file in files}
@@ -360,17 +362,17 @@ def _group_refusal(error: OSError) -> str:
     return str(error.strerror)
 
 
-def _set_group(fd: int, group: int) -> None:
+def _set_group(fd: int, group: int, has_shared_id: bool) -> None:
     try:
-        set_owner(fd, -1, group)
+        set_owner(fd, -1, group, has_shared_id=has_shared_id)
     except OSError as error:
         raise InvalidParameter(f"cannot apply fsGroup {group}: {_group_refusal(error)}") from error
 
 
-def _set_owner_and_mode(fd: int, file: File, group: int | None) -> None:
+def _set_owner_and_mode(fd: int, file: File, group: int | None, has_shared_id: bool) -> None:
     mode = file.mode
     if group is not None:
-        _set_group(fd, int(group))
+        _set_group(fd, int(group), has_shared_id)
         mode |= 0o440
     if file.owner is not None:
         try:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from aiohttp import web
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import InvalidParameter, SystemFailure, Unsupported
 from labkit.base.types import JsonDict
 from labkit.daemon.http.call import Call, run_shielded
@@ -79,8 +80,8 @@ async def _spawn(lab: Lab, plan: JsonDict, stack: AsyncExitStack) -> asyncio.sub
     else:
         argv, descriptors = host_command(lab.host, argv)
     # HOME locates the packages of `pip install --user`.
-    inherited = os.environ.keys() & {"HOME", "LD_LIBRARY_PATH", "PYTHONPATH", "PYTHONUSERBASE"}
-    environment = {name: os.environ[name] for name in inherited}
+    inherited = ENVIRONMENT.keys() & {"HOME", "LD_LIBRARY_PATH", "PYTHONPATH", "PYTHONUSERBASE"}
+    environment = {name: ENVIRONMENT[name] for name in inherited}
     try:
         return await asyncio.create_subprocess_exec(
             *argv,

@@ -34,6 +34,7 @@ from labkit.daemon.swarm.ca.root_rotation import tls_info
 from labkit.daemon.swarm.network.overlays import Overlays
 from labkit.daemon.workloads.containers import Containers
 from labkit.daemon.workloads.images import Images
+from labkit.host.isolation.single_id import shares_single_id
 
 if TYPE_CHECKING:
     from labkit.daemon.controlplane.supervisor import ControlProcess
@@ -93,12 +94,13 @@ class Agent:
         overlays = Overlays(host, self._address, commons.mesh_ports)
         await overlays.open()
         commons.overlays[host.node] = overlays
+        hostname = (await host.engine.system.info())["Name"]
         tasks = self.tasks = Tasks(
             node_id,
             Containers(host.engine, commons.turns),
             Images(host.images, commons.shelf),
             commons.paths.host_data(host.node) / "swarm",
-            TaskFiles(host.namespaces, (await host.engine.system.info())["Name"]),
+            TaskFiles(host.namespaces, hostname, has_shared_id=shares_single_id(commons.paths)),
             overlays,
             LocalNetworks(host.engine),
             host.engine.suspension.workloads,

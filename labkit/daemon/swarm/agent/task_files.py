@@ -40,9 +40,12 @@ class _File(NamedTuple):
 class TaskFiles:
     """The secret and config files of one node's tasks."""
 
-    def __init__(self, host: HostNamespaces | None, hostname: str = "") -> None:
+    def __init__(
+        self, host: HostNamespaces | None, hostname: str = "", *, has_shared_id: bool = False
+    ) -> None:
         self._host = host
         self._hostname = hostname
+        self._has_shared_id = has_shared_id
 
     async def write(self, task: Assignment, data: Mapping[str, bytes]) -> list[dict[str, Any]]:
         """Write a task's files and return their mounts.
@@ -64,9 +67,8 @@ class TaskFiles:
             self._write, self._host, task.id, files, {**data, **rendered}
         )
 
-    @staticmethod
     def _write(
-        host: HostNamespaces, task_id: str, files: list[_File], data: Mapping[str, bytes]
+        self, host: HostNamespaces, task_id: str, files: list[_File], data: Mapping[str, bytes]
     ) -> list[dict[str, Any]]:
         source = f"{TASK_FILES}/{task_id}"
         node = ConfinedRoot(path_on_node(host, "/"))
@@ -82,7 +84,7 @@ class TaskFiles:
             ):
                 opened.write(data[file.key])
                 opened.flush()
-                set_owner(opened.fileno(), file.user, file.group)
+                set_owner(opened.fileno(), file.user, file.group, has_shared_id=self._has_shared_id)
                 # After chown(2), which clears the set-user-ID and set-group-ID bits.
                 os.fchmod(opened.fileno(), file.mode)
             mounts.append(

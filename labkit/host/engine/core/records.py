@@ -32,6 +32,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import SystemFailure
 from labkit.base.linux.hostfs import sync_to_host
 from labkit.base.network.host_socket import HOST_SOCKET_ENV
@@ -374,7 +375,7 @@ def open_database(path: Path) -> sqlite3.Connection:
             )
         if version in (0, _VERSION):
             connection.executescript(_NETWORK_SCHEMA + _RETENTION)
-        if HOST_SOCKET_ENV not in os.environ:
+        if HOST_SOCKET_ENV not in ENVIRONMENT:
             connection.execute("PRAGMA synchronous=NORMAL")
     except sqlite3.Error as error:
         if connection is not None:

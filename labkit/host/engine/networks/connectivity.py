@@ -189,7 +189,7 @@ class ExternalConnectivity:
             return "this machine has no network"
         if self.outside is not None or self._is_blocked:
             return "the lab has no external connectivity"
-        if os.environ.get("https_proxy") or os.environ.get("HTTPS_PROXY"):
+        if os.getenv("https_proxy") or os.getenv("HTTPS_PROXY"):
             return "this machine uses a proxy"
         return ""
 

@@ -63,7 +63,7 @@ _IMAGES_MAX = 1024
 def machine_certificates() -> bytes:
     """Return the CA certificates that this machine trusts, without any key stored beside them."""
     certificates: list[bytes] = []
-    for path in (*machine_ca_files(), *filter(None, map(os.environ.get, _VARIABLES))):
+    for path in (*machine_ca_files(), *filter(None, map(os.getenv, _VARIABLES))):
         with contextlib.suppress(OSError):
             certificates += _CERTIFICATE.findall(Path(path).read_bytes())
     return b"".join(certificate + b"\n" for certificate in dict.fromkeys(certificates))
@@ -74,7 +74,7 @@ def _has_added_ca() -> bool:
         with contextlib.suppress(OSError):
             if os.listdir(directory):
                 return True
-    return any(map(os.environ.get, _VARIABLES))
+    return any(map(os.getenv, _VARIABLES))
 
 
 def _bypass_proxy(variables: dict[str, str], servers: tuple[str, ...]) -> None:

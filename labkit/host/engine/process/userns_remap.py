@@ -38,7 +38,7 @@ def _configured_remapping(data: Path, settings: Settings, mode: str) -> Remappin
 
     Raises InvalidParameter or Unavailable if it cannot be set up.
     """
-    setting = os.environ.get("LABKIT_USERNS_REMAP", "") or settings.userns_remap
+    setting = os.getenv("LABKIT_USERNS_REMAP", "") or settings.userns_remap
     if not setting or mode == "hollow":
         return None
     if mode == "rootless":

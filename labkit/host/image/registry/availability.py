@@ -39,7 +39,7 @@ _last_attempt_at = 0.0
 
 def has_route() -> bool:
     """Return whether the host has a default route or a proxy."""
-    if any(os.environ.get(name) for name in _PROXIES):
+    if any(os.getenv(name) for name in _PROXIES):
         return True
     try:
         for line in Path("/proc/net/route").read_text().splitlines()[1:]:
@@ -68,7 +68,7 @@ def is_fully_offline() -> bool:
 
 def offline_mode() -> str:
     """Return the value of LABKIT_OFFLINE, or "" if it is unset or 0. Any value covers images."""
-    value = os.environ.get("LABKIT_OFFLINE", "")
+    value = os.getenv("LABKIT_OFFLINE", "")
     return "" if value == "0" else value
 
 
@@ -98,7 +98,7 @@ def state(offline: bool | None = None) -> SourceState:
         offline = bool(offline_mode())
     if offline:
         return SourceState("stand-in", "LABKIT_OFFLINE is set")
-    if not has_route() and not os.environ.get("LABKIT_REGISTRY_MIRRORS"):
+    if not has_route() and not os.getenv("LABKIT_REGISTRY_MIRRORS"):
         return SourceState("stand-in", "this machine has no route to docker.io")
     if time.monotonic() - _last_attempt_at > _FAILURE_TTL_S and _last.failure is not None:
         return _UNKNOWN

@@ -41,7 +41,7 @@ def certificate_dirs() -> tuple[Path, ...]:
 
 
 def _env_list(variable: str) -> tuple[str, ...]:
-    return tuple(os.environ.get(variable, "").replace(",", " ").split())
+    return tuple(os.getenv(variable, "").replace(",", " ").split())
 
 
 def read_settings(file: Path | None = None) -> RegistrySettings:

@@ -17,6 +17,7 @@ from email.utils import parsedate_to_datetime
 import aiohttp
 from yarl import URL
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import LabkitError, SystemFailure, Unavailable
 from labkit.base.manual import manual_page
 from labkit.base.network.host_socket import HOST_SOCKET_ENV
@@ -191,7 +192,7 @@ def unreachable(url: str, error: BaseException, method: str = "Get") -> Unavaila
         code = error.os_error.errno
         detail = os.strerror(code).lower() if code else str(error)
         reason = f"dial tcp {host}: connect: {detail}"
-        if HOST_SOCKET_ENV in os.environ and host.startswith(("localhost", "127.", "[::1]")):
+        if HOST_SOCKET_ENV in ENVIRONMENT and host.startswith(("localhost", "127.", "[::1]")):
             # This goes in the message, because Docker's API has no field for a hint.
             reason += " (a lab in its own kernel reaches no registry on the machine's loopback, "
             reason += "only one in a container)"

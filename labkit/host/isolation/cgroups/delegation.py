@@ -18,6 +18,7 @@ import subprocess
 import time
 from pathlib import Path
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.manual import manual_page
 from labkit.base.polling import wait_until
 from labkit.host.isolation.cgroups.directories import move_processes
@@ -77,14 +78,16 @@ def _call_user_manager(method: str, *args: str) -> bool:
     program = shutil.which("busctl")
     if program is None:
         return False
-    if "DBUS_SESSION_BUS_ADDRESS" not in os.environ:
+    environment = dict(ENVIRONMENT)
+    if "DBUS_SESSION_BUS_ADDRESS" not in environment:
         # A service or `su` has no session variables; the bus has a fixed path.
-        runtime = os.environ.setdefault("XDG_RUNTIME_DIR", f"/run/user/{os.getuid()}")
+        runtime = environment.setdefault("XDG_RUNTIME_DIR", f"/run/user/{os.getuid()}")
         if not os.path.exists(f"{runtime}/bus"):
             return False
     try:
         completed = subprocess.run(
             [program, "--user", "--quiet", "call", *_MANAGER, method, *args],
+            env=environment,
             stdin=subprocess.DEVNULL,
             capture_output=True,
             check=False,

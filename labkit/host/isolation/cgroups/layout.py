@@ -151,9 +151,7 @@ def find_layout(root: Path | None = None) -> Layout:
     """Return the cgroup layout below `root` or LABKIT_CGROUP_ROOT if given, else the
     mounted one.
     """
-    explicit_root = root or (
-        Path(value) if (value := os.environ.get("LABKIT_CGROUP_ROOT")) else None
-    )
+    explicit_root = root or (Path(value) if (value := os.getenv("LABKIT_CGROUP_ROOT")) else None)
     if explicit_root is not None:
         return layout_below(explicit_root)
     try:

@@ -102,7 +102,7 @@ def _create(session: _Session) -> tuple[ContainerRecord, int]:
 
 
 def _listen_fds() -> int:
-    count = os.environ.get("LISTEN_FDS", "")
+    count = os.getenv("LISTEN_FDS", "")
     return int(count) if count.isdecimal() else 0
 
 

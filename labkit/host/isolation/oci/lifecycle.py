@@ -122,7 +122,7 @@ def _with_listeners(spec: ContainerSpec, keep: int) -> Any:
     """Return the process spec with the socket activation variables added (sd_listen_fds(3))."""
     from dataclasses import replace
 
-    count = os.environ.get("LISTEN_FDS", "")
+    count = os.getenv("LISTEN_FDS", "")
     if not keep or not count.isdecimal():
         return spec.process
     announced = (f"LISTEN_FDS={count}", "LISTEN_PID=1")

@@ -23,9 +23,9 @@ _NAME_MAX = 120
 
 def default_root() -> str:
     """Return the default state directory: /run/labkit-oci, or labkit-oci in XDG_RUNTIME_DIR."""
-    if os.geteuid() == 0 and not os.environ.get("XDG_RUNTIME_DIR", "").startswith("/run/user/"):
+    if os.geteuid() == 0 and not os.getenv("XDG_RUNTIME_DIR", "").startswith("/run/user/"):
         return "/run/labkit-oci"
-    runtime = os.environ.get("XDG_RUNTIME_DIR")
+    runtime = os.getenv("XDG_RUNTIME_DIR")
     return f"{runtime}/labkit-oci" if runtime else "/run/labkit-oci"
 
 

@@ -22,6 +22,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import unquote
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import Unsupported
 from labkit.base.files.stored_file import locked, replace_file
 from labkit.base.lab.paths import LabPaths
@@ -103,7 +104,7 @@ def catalog_directory() -> Path:
     """Return the directory that caches downloaded packages and bundled images."""
     paths = LabPaths.from_environment()
     # User-Mode Linux can neither lock the machine's files nor set their owners.
-    return (paths if HOST_SOCKET_ENV in os.environ else paths.own).home / "catalog"
+    return (paths if HOST_SOCKET_ENV in ENVIRONMENT else paths.own).home / "catalog"
 
 
 def obtain_packages(image: str, names: Sequence[str]) -> list[DebianPackage]:
@@ -179,7 +180,7 @@ def _run(argv: Sequence[str], cwd: Path) -> subprocess.CompletedProcess[str]:
         check=False,
         stdin=subprocess.DEVNULL,
         # apt's messages are parsed, so they must not be translated.
-        env={**os.environ, "LC_ALL": "C", "DEBIAN_FRONTEND": "noninteractive"},
+        env={**ENVIRONMENT, "LC_ALL": "C", "DEBIAN_FRONTEND": "noninteractive"},
     )
 
 

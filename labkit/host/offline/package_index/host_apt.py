@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import glob
 import logging
-import os
 import shutil
 import subprocess
 from collections.abc import Iterator, Sequence
@@ -16,6 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import NotFound, Unavailable
 from labkit.base.files.stored_file import locked, replace_file
 from labkit.host.offline.host_files.dpkg import debian_architecture
@@ -160,4 +160,4 @@ _FORMAT = "$(ARCHITECTURE)|$(REPO_URI)|$(FILENAME)"
 
 
 def _environment() -> dict[str, str]:
-    return {**os.environ, "LC_ALL": "C"}
+    return {**ENVIRONMENT, "LC_ALL": "C"}

@@ -19,6 +19,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import InvalidParameter
 from labkit.base.files.text_files import read_text
 
@@ -137,7 +138,7 @@ def _read_pip_files(env: Mapping[str, str]) -> _Settings:
     return settings
 
 
-def pip_sources(env: Mapping[str, str] = os.environ) -> PipSources:
+def pip_sources(env: Mapping[str, str] = ENVIRONMENT) -> PipSources:
     """Return the sources that a plain `pip install` would use on this host. Blocking."""
     from_files = _read_pip_files(env)
     configured = _pip_query.get(env, from_files) or from_files
@@ -156,7 +157,7 @@ def pip_sources(env: Mapping[str, str] = os.environ) -> PipSources:
     )
 
 
-def npm_source(env: Mapping[str, str] = os.environ) -> NpmSource:
+def npm_source(env: Mapping[str, str] = ENVIRONMENT) -> NpmSource:
     """Return the registry that `npm install` would use on this host. Blocking."""
     from_files: _Settings = {}
     home = Path(env.get("HOME", "/"))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import queue
 import tempfile
 import time
@@ -11,6 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from labkit.base.environment import ENVIRONMENT
 from labkit.base.output.cell_phase import DISPLAY_PREFIX
 from labkit.base.output.sanitize import strip_ansi
 
@@ -35,7 +35,7 @@ class Kernel:
     def __init__(
         self,
         folder: Path,
-        environment: Mapping[str, str] = os.environ,
+        environment: Mapping[str, str] = ENVIRONMENT,
         *,
         scratch: Path | None = None,
     ) -> None:

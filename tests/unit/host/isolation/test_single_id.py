@@ -30,14 +30,14 @@ def test_only_a_lesson_or_grader_with_one_id_accepts_an_unmapped_owner(
     own = LabPaths(short_tmp / "home", short_tmp / "run")
     paths = own.lesson("chapter-07") if lab == "lesson" else own
     monkeypatch.setenv("LABKIT_GRADING", "1" if lab == "grader" else "")
-    monkeypatch.setattr(LabPaths, "from_environment", lambda: paths)
     monkeypatch.setattr(single_id, "has_single_id", lambda: has_one_id)
+    has_shared_id = single_id.shares_single_id(paths)
     monkeypatch.setattr(os, "fchown", Mock(side_effect=OSError(errno.EINVAL, "unmapped")))
     if lab != "own" and has_one_id:
-        single_id.set_owner(-1, 1000, 1000)
+        single_id.set_owner(-1, 1000, 1000, has_shared_id=has_shared_id)
     else:
         with pytest.raises(OSError, match="unmapped"):
-            single_id.set_owner(-1, 1000, 1000)
+            single_id.set_owner(-1, 1000, 1000, has_shared_id=has_shared_id)
 
 
 def test_a_lessons_warning_says_how_users_run(tmp_path):
