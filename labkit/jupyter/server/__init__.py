@@ -6,7 +6,6 @@ server needs no configuration. Everything else is imported when Jupyter loads it
 
 from __future__ import annotations
 
-import os
 from typing import Any
 
 from labkit.base.environment import ENVIRONMENT, replace_environment
