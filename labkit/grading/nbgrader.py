@@ -6,20 +6,19 @@ lab, a notebook would be graded on what the previous one left.
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
-from labkit.grading.sandbox.temporary_lab import TemporaryLab, wait_for_abandoned_labs
+from labkit.base.variables import replace_environment
+from labkit.client.disposable_lab import DisposableLab, wait_for_abandoned_labs
 from labkit.records.labs.labs import SETTING
 
-_labs: list[TemporaryLab] = []  # a lab lasts only as long as its object
+_labs: list[DisposableLab] = []  # a lab lasts only as long as its object
 
 
 def own_lab() -> Path:
     """Point this process at a new, empty lab, which is removed when the process ends."""
     wait_for_abandoned_labs()
-    lab = TemporaryLab(waits_at_exit=False)  # a kernel that is slow to exit is killed
+    lab = DisposableLab(waits_at_exit=False)  # a kernel that is slow to exit is killed
     _labs.append(lab)
-    os.environ |= lab.environment | {SETTING: "off"}
-    os.environ.pop("DOCKER_HOST", None)
+    replace_environment(lab.environment() | {SETTING: "off"})
     return lab.directory

@@ -20,11 +20,11 @@ import traceback
 from pathlib import Path
 from typing import Any
 
-from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import Forbidden, LabkitError
+from labkit.base.variables import ENVIRONMENT
+from labkit.client.disposable_lab import DisposableLab
 from labkit.grading.cell_runner import session_engine
 from labkit.grading.sandbox.outputs import CellOutputs
-from labkit.grading.sandbox.temporary_lab import temporary_lab
 from labkit.records.labs.labs import SETTING
 
 TRUST_VARIABLE = "LABKIT_TRUST_NOTEBOOK"
@@ -104,8 +104,8 @@ class LabkitEngine:
                 f"run a notebook that you trust without a sandbox, set {TRUST_VARIABLE}=1",
             )
         logging.getLogger("papermill").warning("The notebook gets no mark: %s.", obstacle)
-        with temporary_lab() as environment:
-            _run_unconfined(nb_man, kernel_name, environment, limits, kwargs)
+        with DisposableLab() as lab:
+            _run_unconfined(nb_man, kernel_name, lab.environment(), limits, kwargs)
 
 
 def _grade(manager: Any, saved: str, limits: dict[str, float], options: dict[str, Any]) -> str:

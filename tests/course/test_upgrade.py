@@ -22,7 +22,7 @@ from nbformat.v4 import new_code_cell, new_markdown_cell, new_notebook
 
 from labkit.base.files.stored_file import lock_file
 from labkit.base.polling import wait_until
-from labkit.grading.sandbox.temporary_lab import temporary_lab
+from labkit.client.disposable_lab import DisposableLab
 from labkit.instructor.authoring.course.walkthrough import Walkthrough
 from labkit.lessons.outline.lesson import read_lesson
 from labkit.lessons.progress.store import chosen_route, milestones_done, parts_done, steps_done
@@ -203,9 +203,9 @@ def released(installed):
 @pytest.fixture(autouse=True)
 def home(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    with temporary_lab() as environment:
+    with DisposableLab() as lab:
         for name in ("LABKIT_HOME", "LABKIT_RUN"):
-            monkeypatch.setenv(name, environment[name])
+            monkeypatch.setenv(name, lab.environment()[name])
         yield
 
 
@@ -658,9 +658,9 @@ def published(version, installed, built_once):
     python = installed(LAST_TWO[version]) / PYTHON
 
     def publish(folder):
-        with temporary_lab() as environment, pytest.MonkeyPatch.context() as patch:
+        with DisposableLab() as lab, pytest.MonkeyPatch.context() as patch:
             for name in ("LABKIT_HOME", "LABKIT_RUN"):
-                patch.setenv(name, environment[name])
+                patch.setenv(name, lab.environment()[name])
             labkit("course new cs340", python, folder)
             labkit("course publish ../published --until all", python, folder / "cs340")
 

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from labkit.base.polling import wait_until
-from labkit.grading.sandbox.temporary_lab import temporary_lab
+from labkit.client.disposable_lab import DisposableLab
 from tests.support.releases import RELEASES
 
 from .test_upgrade import clone_at, install
@@ -119,7 +119,8 @@ def assert_invalid_objects_are_reported_until_repaired(new):
 )
 def test_a_released_cluster_keeps_its_pods_services_and_data(commit, accepts_invalid, tmp_path):
     python = install(clone_at(commit, tmp_path / "release"))
-    with temporary_lab() as environment:
+    with DisposableLab() as lab:
+        environment = lab.environment()
         old, new = Labkit(python, environment), Labkit(sys.executable, environment)
         try:
             old.run("kube", "start", "--nodes", "1")

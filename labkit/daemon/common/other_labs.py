@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
 
-from labkit.base.environment import ENVIRONMENT
 from labkit.base.lab.machine_ports import Port
 from labkit.base.lab.paths import LabPaths
 from labkit.base.network.host_socket import HOST_SOCKET_ENV, ask_host
+from labkit.base.variables import ENVIRONMENT
 from labkit.records.labs.labs import all_labs
 
 _TIMEOUT_S = 5.0

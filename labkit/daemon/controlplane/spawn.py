@@ -11,9 +11,9 @@ import sys
 from pathlib import Path
 from typing import IO, NamedTuple
 
-from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import SystemFailure
 from labkit.base.linux.syscalls import pidfd_open, pidfd_send_signal
+from labkit.base.variables import ENVIRONMENT
 from labkit.daemon.controlplane.directory import ClusterDirectory
 
 START_S = 60.0

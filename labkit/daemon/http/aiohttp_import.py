@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 from importlib import import_module
 
-from labkit.base.environment import ENVIRONMENT, replace_environment
+from labkit.base.variables import ENVIRONMENT, replace_environment
 
 
 def import_aiohttp() -> None:

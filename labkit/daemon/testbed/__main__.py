@@ -14,9 +14,9 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from labkit.base.environment import ENVIRONMENT
 from labkit.base.linux import syscalls as sc
 from labkit.base.types import JsonDict
+from labkit.base.variables import ENVIRONMENT
 from labkit.daemon.testbed import inspection
 from labkit.daemon.testbed.jobs import Job
 from labkit.daemon.testbed.registry import LocalRegistry

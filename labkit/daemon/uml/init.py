@@ -24,10 +24,10 @@ from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Any
 
-from labkit.base.environment import ENVIRONMENT, replace_environment
 from labkit.base.lab.paths import LabPaths
 from labkit.base.linux.hostfs import mount_hostfs
 from labkit.base.network.host_socket import HOST_SOCKET_ENV
+from labkit.base.variables import ENVIRONMENT, replace_environment
 from labkit.daemon.common.sockets import listen_unix
 from labkit.daemon.uml import host_sync, kernel_selection, mounts, slirp
 from labkit.daemon.uml.kernel_selection import MACHINE

@@ -13,10 +13,10 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.files.trees import paths_below
 from labkit.base.lab.paths import LabPaths
+from labkit.base.variables import ENVIRONMENT
 from labkit.client.lesson_variables import recorded_variables
 from labkit.grading.handin.packing import Work
 from labkit.grading.replay.progress import report_progress

@@ -13,8 +13,8 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Self
 
-from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import SystemFailure
+from labkit.base.variables import ENVIRONMENT
 from labkit.grading.sandbox.plan import Plan
 from labkit.grading.sandbox.session import ShellSession
 

@@ -28,9 +28,9 @@ import sys
 from dataclasses import replace
 from typing import Any
 
-from labkit.base.environment import replace_environment
 from labkit.base.lab.paths import WRITABLE_RUN
 from labkit.base.linux import syscalls as sc
+from labkit.base.variables import replace_environment
 from labkit.client.kustomize import MISSING_RECORD
 from labkit.grading.sandbox.plan import HOSTNAME, LAB_HOME, LAB_RUN, STUDENT_HOME, Plan
 from labkit.grading.sandbox.rootfs import build_root, locked_flags

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from labkit.base.environment import ENVIRONMENT, replace_environment
 from labkit.base.output.cell_phase import SERVER_VARIABLE
+from labkit.base.variables import ENVIRONMENT, replace_environment
 from labkit.jupyter.server.request import ROUTE
 
 __all__ = ["ROUTE", "SERVER_VARIABLE"]

@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from labkit.base.environment import ENVIRONMENT
+from labkit.base.variables import ENVIRONMENT
 from labkit.client.lesson_variables import recorded_variables
 from labkit.lessons.recording.redaction import Secrets, is_outside_login, strings_in
 from labkit.practice.drills.drill import Drill

@@ -13,8 +13,9 @@ from pathlib import Path
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import strip_ansi
 from labkit.client import LabClient
+from labkit.client.disposable_lab import isolated_environment
+from labkit.client.selection import Selection
 from labkit.grading.sandbox.plan import LAB_HOME
-from labkit.grading.sandbox.temporary_lab import lab_environment
 from labkit.lessons.checks.error_excerpt import error_excerpt
 from labkit.lessons.checks.state.bounded_http import BoundedHttpClient, connect_unix
 from labkit.lessons.checks.state.commands import record_command, recording
@@ -85,7 +86,7 @@ class Runner:
         )
 
     def lab_client(self) -> LabClient:
-        return LabClient(f"unix://{self.paths.lab_socket}", timeout_s=None)
+        return LabClient(Selection.isolated(self.paths), timeout_s=None)
 
     @cached_property
     def scratch(self) -> Path:
@@ -116,7 +117,7 @@ class Runner:
 
     def environment(self, lab: LabPaths) -> dict[str, str]:
         """Return the environment of the commands."""
-        return lab_environment(lab)
+        return isolated_environment(Selection.isolated(lab))
 
     def _execute(
         self, lab: LabPaths, line: str, stdin: str, program: str, timeout_s: float

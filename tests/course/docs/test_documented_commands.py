@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.grading.sandbox.temporary_lab import temporary_lab
+from labkit.client.disposable_lab import DisposableLab
 from labkit.views.examples import EXAMPLES
 from tests.course.conftest import ROOT, remove_everything
 from tests.support.learners.kernel import Kernel
@@ -42,7 +42,8 @@ def test_the_cells_of_the_readme_run(private_lab, tmp_path):
 def test_the_terminal_commands_of_the_readme_run(tmp_path):
     script = "\n".join(code_blocks("README.md", "sh"))
     # They stop the lab, so they get one of their own.
-    with temporary_lab() as environment:
+    with DisposableLab() as lab:
+        environment = lab.environment()
         environment["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{environment['PATH']}"
         subprocess.run(["sh", "-ec", script], env=environment, cwd=tmp_path, check=True)
 
@@ -50,7 +51,7 @@ def test_the_terminal_commands_of_the_readme_run(tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize("name", {lines: name for name, lines in EXAMPLES.items()}.values())
 def test_an_empty_view_prints_an_example_that_fills_it(name, tmp_path):
-    with temporary_lab() as environment, closing(Kernel(tmp_path, environment)) as kernel:
+    with DisposableLab() as lab, closing(Kernel(tmp_path, lab.environment())) as kernel:
         offer = kernel.run(f"%load_ext labkit\n%lab view {name}", frontend=False).text
         result = kernel.run("\n".join(re.findall(r"(?m)^%.*", offer)), frontend=False)
     assert not re.search("exit code|An example", result.text), result.text

@@ -4,7 +4,7 @@ import os
 import subprocess
 import tempfile
 from pathlib import Path
-from unittest.mock import MagicMock
+from unittest.mock import MagicMock, patch
 
 import pytest
 
@@ -14,19 +14,22 @@ from labkit.grading import nbgrader
 @pytest.fixture
 def start_watcher(tmp_path, monkeypatch):
     """Replace the process that removes a lab, and give the test an environment of its own."""
-    monkeypatch.setattr(os, "environ", {"DOCKER_HOST": "unix:///users/own.sock"})
+    monkeypatch.setenv("DOCKER_HOST", "unix:///users/own.sock")
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     monkeypatch.setattr(nbgrader, "_labs", [])
     monkeypatch.setattr(subprocess, "Popen", popen := MagicMock())
     popen.return_value.communicate.return_value = (None, b"")
-    return popen
+    with patch.dict(os.environ):
+        yield popen
 
 
 def test_neither_a_notebook_nor_its_cleanup_reaches_the_users_own_lab(start_watcher):
     folder = nbgrader.own_lab()
+    assert os.environ["DOCKER_HOST"] == f"unix://{folder}/run/docker.sock"
+    assert Path(os.environ["LABKIT_ANSWERS"]).parent == folder
     for environment in (os.environ, start_watcher.call_args.kwargs["env"]):
-        assert "DOCKER_HOST" not in environment
-        for name in ("LABKIT_HOME", "LABKIT_RUN", "LABKIT_ANSWERS"):
+        assert "own.sock" not in environment["DOCKER_HOST"]
+        for name in ("LABKIT_HOME", "LABKIT_RUN"):
             assert Path(environment[name]).parent == folder
 
 

@@ -15,8 +15,8 @@ from typing import Any
 import pytest
 
 from labkit.base.errors import CommandError
+from labkit.client.disposable_lab import wait_for_abandoned_labs
 from labkit.grading.handin import instant
-from labkit.grading.sandbox.temporary_lab import wait_for_abandoned_labs
 from labkit.jupyter.magics.exercise import run_check
 from labkit.lessons.checks.checks import Check, CheckResult
 from labkit.lessons.checks.report import Report

@@ -22,7 +22,6 @@ from typing import TYPE_CHECKING
 from aiohttp import web
 from aiohttp.typedefs import Handler
 
-from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import Forbidden, LabkitError, NotFound
 from labkit.base.lab.package_index import (
     DISTRIBUTION_SERVERS,
@@ -30,6 +29,7 @@ from labkit.base.lab.package_index import (
     PUBLIC_SERVERS,
     RELAY_VARIABLE,
 )
+from labkit.base.variables import ENVIRONMENT
 from labkit.daemon.api.packages.apk import APK_ROUTES
 from labkit.daemon.api.packages.apt import DEBIAN_ROUTES
 from labkit.daemon.api.packages.distributions import MIRROR_ROUTES

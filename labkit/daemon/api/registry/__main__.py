@@ -19,8 +19,8 @@ from urllib.parse import urlsplit
 
 from aiohttp import web
 
-from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
+from labkit.base.variables import ENVIRONMENT
 from labkit.daemon.api.registry.access import Access
 from labkit.daemon.api.registry.app import build_registry_app
 from labkit.daemon.api.registry.htpasswd import Accounts

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING
 
 from aiohttp import web
 
-from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import InvalidParameter, SystemFailure, Unsupported
 from labkit.base.types import JsonDict
+from labkit.base.variables import ENVIRONMENT
 from labkit.daemon.http.call import Call, run_shielded
 from labkit.daemon.http.routing import Route, post
 from labkit.daemon.labkitd.api.host_exec import HOST_PATH, attach

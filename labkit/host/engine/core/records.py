@@ -32,10 +32,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import SystemFailure
 from labkit.base.linux.hostfs import sync_to_host
 from labkit.base.network.host_socket import HOST_SOCKET_ENV
+from labkit.base.variables import ENVIRONMENT
 from labkit.host.engine.core.definition_cipher import DefinitionCipher
 from labkit.host.engine.model.container import HISTORY_KEPT
 

@@ -17,11 +17,11 @@ from email.utils import parsedate_to_datetime
 import aiohttp
 from yarl import URL
 
-from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import LabkitError, SystemFailure, Unavailable
 from labkit.base.manual import manual_page
 from labkit.base.network.host_socket import HOST_SOCKET_ENV
 from labkit.base.output.sanitize import for_terminal
+from labkit.base.variables import ENVIRONMENT
 from labkit.host.image.registry.errors import (
     Blocked,
     RateLimited,

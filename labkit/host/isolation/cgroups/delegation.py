@@ -18,9 +18,9 @@ import subprocess
 import time
 from pathlib import Path
 
-from labkit.base.environment import ENVIRONMENT
 from labkit.base.manual import manual_page
 from labkit.base.polling import wait_until
+from labkit.base.variables import ENVIRONMENT
 from labkit.host.isolation.cgroups.directories import move_processes
 from labkit.host.isolation.cgroups.driver import DAEMON_LEAF, usable_unified_base
 from labkit.host.isolation.cgroups.layout import Layout, find_layout

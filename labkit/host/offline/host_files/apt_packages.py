@@ -22,12 +22,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import unquote
 
-from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import Unsupported
 from labkit.base.files.stored_file import locked, replace_file
 from labkit.base.lab.paths import LabPaths
 from labkit.base.linux.syscalls import sync_file_system
 from labkit.base.network.host_socket import HOST_SOCKET_ENV
+from labkit.base.variables import ENVIRONMENT
 from labkit.host.offline.host_files.programs import (
     PackageSource,
     diversions,

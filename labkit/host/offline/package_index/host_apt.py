@@ -15,9 +15,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO
 
-from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import NotFound, Unavailable
 from labkit.base.files.stored_file import locked, replace_file
+from labkit.base.variables import ENVIRONMENT
 from labkit.host.offline.host_files.dpkg import debian_architecture
 
 _LOG = logging.getLogger("labkit.packages")

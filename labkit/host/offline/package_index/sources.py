@@ -19,9 +19,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from labkit.base.environment import ENVIRONMENT
 from labkit.base.errors import InvalidParameter
 from labkit.base.files.text_files import read_text
+from labkit.base.variables import ENVIRONMENT
 
 _PYPI = "https://pypi.org/simple"
 _NPM = "https://registry.npmjs.org"

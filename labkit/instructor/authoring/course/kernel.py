@@ -10,9 +10,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from labkit.base.environment import ENVIRONMENT
 from labkit.base.output.cell_phase import DISPLAY_PREFIX
 from labkit.base.output.sanitize import strip_ansi
+from labkit.base.variables import ENVIRONMENT
 
 _CELL_TIMEOUT_S = 400
 

@@ -19,7 +19,14 @@ from labkit.base.dockerapi.labels import STAND_IN_LABEL
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError, NotFound
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
+from labkit.base.variables import ENVIRONMENT, replace_environment
 from labkit.client import Client, LabClient, ensure_daemon
+from labkit.client.disposable_lab import (
+    DisposableLab,
+    remove_abandoned_labs,
+    wait_for_abandoned_labs,
+)
+from labkit.client.selection import Selection
 from labkit.commands.grammar.tree import Call
 from labkit.commands.lab.anonymize import Anonymizer
 from labkit.commands.lab.doctor import diagnose, format_findings
@@ -28,12 +35,6 @@ from labkit.commands.lab.reset import stop_labs
 from labkit.grading.downloads import download_images
 from labkit.grading.runner import open_grader
 from labkit.grading.sandbox.factory import NoSandbox
-from labkit.grading.sandbox.temporary_lab import (
-    TemporaryLab,
-    lab_environment,
-    remove_abandoned_labs,
-    wait_for_abandoned_labs,
-)
 from labkit.grading.self_check import format_duration, run_self_check
 from labkit.instructor.authoring.course.check import describe_step
 from labkit.instructor.authoring.course.kernel import Kernel, Shown
@@ -52,12 +53,11 @@ _EXERCISE = "02-running-containers"
 """It needs no range of user IDs and no cgroups, so it can be graded before `labkit setup`."""
 _QUOTED_LINES = 15
 _USERS_VARIABLES = (
-    *("DOCKER_HOST", "KUBECONFIG", "LABKIT_ANSWERS", "LABKIT_CELL_RUN", "LABKIT_CHAPTER"),
-    *("LABKIT_CHAPTER_LEFT", "LABKIT_COURSE", "LABKIT_EXAM_STEP", "LABKIT_EXERCISE", "LABKIT_LAB"),
-    *("LABKIT_IN_CELL", "LABKIT_IN_PROJECT", "LABKIT_LESSON_ENGINE", "LABKIT_LESSON_LABS"),
-    *("LABKIT_OWNER", "LABKIT_PUBLISH_ON"),
+    *("LABKIT_ANSWERS", "LABKIT_CHAPTER_LEFT", "LABKIT_COURSE", "LABKIT_EXAM_STEP"),
+    *("LABKIT_EXERCISE", "LABKIT_LAB", "LABKIT_IN_CELL", "LABKIT_IN_PROJECT"),
+    *("LABKIT_LESSON_ENGINE", "LABKIT_LESSON_LABS", "LABKIT_PUBLISH_ON"),
 )
-"""The variables that would lead a lesson out of the temporary lab. The machine's settings stay."""
+"""The variables that would change how a lesson runs. The machine's settings stay."""
 
 
 @dataclass(frozen=True)
@@ -119,7 +119,7 @@ class Results:
 
     def record_images(self, paths: LabPaths, names: Sequence[str]) -> None:
         """Ask a lab which of these images are stand-ins. Raises LabkitError."""
-        with closing(Client(f"unix://{paths.docker_socket}")) as engine:
+        with closing(Client.of_lab(Selection(paths))) as engine:
             for name in names:
                 with suppress(NotFound):  # the step that needs it will fail
                     labels = engine.json("GET", f"/images/{name}/json")["Config"].get("Labels")
@@ -155,7 +155,7 @@ def run(call: Call) -> int:
         results.say(error)
     wait_for_abandoned_labs()
     sections = [("versions", "\n".join(versions()))]
-    with _inside_temporary_lab() as lab:
+    with _inside_temporary_lab(call.selection.paths.own) as lab:
         try:
             findings = diagnose(lab.paths)
             sections.append(("doctor", format_findings(findings)))
@@ -197,30 +197,27 @@ def select_items(course: Course, names: Sequence[str]) -> list[CourseItem]:
 
 
 @contextmanager
-def _inside_temporary_lab() -> Iterator[TemporaryLab]:
+def _inside_temporary_lab(own: LabPaths) -> Iterator[DisposableLab]:
     """Make a new lab this process's own. It has the user's mirrors, proxies and certificates."""
-    own, original = LabPaths.from_environment().own, dict(os.environ)
-    with closing(TemporaryLab()) as lab, chdir(lab.directory):
-        environment = lab_environment(lab.paths)
+    original = dict(ENVIRONMENT)
+    with DisposableLab() as lab, chdir(lab.directory):
+        environment = lab.environment()
         for name in _USERS_VARIABLES:
             environment.pop(name, None)
-        environment["DOCKER_CONFIG"] = str(lab.directory / "docker")
         environment["IPYTHONDIR"] = str(lab.directory / "ipython")  # it has the cells' history
         environment["LABKIT_PREFETCH"] = "off"  # the next part of a chapter may not be run
         try:
-            os.environ.clear()
-            os.environ.update(environment)
+            replace_environment(environment)
             lab.copy_settings(own)
             yield lab
         finally:
-            os.environ.clear()
-            os.environ.update(original)
+            replace_environment(original)
 
 
 def _run_items(
     course: Course,
     items: Sequence[CourseItem],
-    lab: TemporaryLab,
+    lab: DisposableLab,
     results: Results,
     problems: list[dict[str, object]],
 ) -> None:
@@ -254,7 +251,7 @@ def _obstacle(paths: LabPaths) -> tuple[str, list[str]] | None:
     Lessons would then fall back on another engine of the user's, which must stay untouched.
     """
     try:
-        with closing(LabClient(f"unix://{ensure_daemon(paths).lab_socket}")) as lab:
+        with closing(LabClient(Selection(ensure_daemon(paths)))) as lab:
             mode = lab.json("GET", "/v1/status")["mode"]
     except LabkitError:
         return FAILED, ["the lab does not start, for the reason above"]
@@ -264,7 +261,11 @@ def _obstacle(paths: LabPaths) -> tuple[str, list[str]] | None:
 
 
 def _run_chapter(
-    lesson: Lesson, notebook: Path, remaining: list[CourseItem], lab: TemporaryLab, results: Results
+    lesson: Lesson,
+    notebook: Path,
+    remaining: list[CourseItem],
+    lab: DisposableLab,
+    results: Results,
 ) -> None:
     """Run the first items while they are parts of `lesson`, and remove each with its verdict."""
     walk = ModelAnswers(lesson, notebook)
@@ -272,7 +273,7 @@ def _run_chapter(
         walk.run_opening()
         while remaining and remaining[0].lesson is lesson and (part := remaining[0].part):
             if walk.start(part):
-                paths = lab_of(f"chapter:{lesson.number}", notebook.parent).paths
+                paths = lab_of(f"chapter:{lesson.number}", notebook.parent, lab.paths).paths
                 results.record_images(paths, part.pulls)
             results.add(remaining[0], *run_steps(walk, part))
             del remaining[0]
@@ -304,7 +305,7 @@ def run_steps(walk: ModelAnswers, part: Part) -> tuple[str, list[str]]:
 def _grade(exercise: Exercise, paths: LabPaths, results: Results) -> tuple[str, list[str]]:
     """Run the grader's self-check, and return its verdict with the details."""
     # The grader copies the images of this lab, which can say what they are.
-    with closing(Client(f"unix://{ensure_daemon(paths).docker_socket}")) as engine:
+    with closing(Client.of_lab(Selection(ensure_daemon(paths)))) as engine:
         if problems := download_images(exercise.images, engine, _ignore_progress):
             return FAILED, problems
     results.record_images(paths, exercise.images)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import replace
@@ -10,8 +9,8 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError
+from labkit.client.disposable_lab import DisposableLab
 from labkit.grading.runner import open_grader
-from labkit.grading.sandbox.temporary_lab import temporary_lab
 from labkit.instructor.authoring.course.kernel import Kernel
 from labkit.instructor.authoring.course.publish import write_preview
 from labkit.instructor.authoring.course.walkthrough import Walkthrough
@@ -34,12 +33,10 @@ def run_course(
         if not matches:
             raise InvalidParameter(f"the course has no {name!r}", hint="labkit course ls")
         selected += matches
-    with tempfile.TemporaryDirectory() as directory, temporary_lab() as environment:
-        # The chapters must not run on an engine or a cluster that the author has selected.
-        for variable in ("KUBECONFIG", "DOCKER_CONTEXT", "LABKIT_ANSWERS"):
-            environment.pop(variable, None)
-        environment["DOCKER_CONFIG"] = f"{directory}/docker"
-        notebooks = write_preview(course, Path(directory, "course")).folder / "notebooks"
+    with DisposableLab() as lab:
+        environment = lab.environment()
+        del environment["LABKIT_ANSWERS"]  # each chapter has a file of its own in the preview
+        notebooks = write_preview(course, lab.directory / "course").folder / "notebooks"
         for path in selected:
             try:
                 if path.is_dir():

@@ -89,7 +89,8 @@ def test_every_end_gives_an_anonymous_report_and_leaves_no_lab(
 
     def run_items(_course, items, _lab, results, _problems):
         homes.append(LabPaths.from_environment().home)
-        assert not {"DOCKER_HOST", "LABKIT_ANSWERS", "LABKIT_LESSON_ENGINE"} & set(os.environ)
+        assert not {"LABKIT_ANSWERS", "LABKIT_LESSON_ENGINE"} & set(os.environ)
+        assert os.environ["DOCKER_HOST"] == f"unix://{homes[0].parent}/run/docker.sock"
         for item, verdict in zip(items, verdicts, strict=False):
             results.add(item, verdict, ["cannot open '/home/mkurz/x' as mkurz"])
         if len(verdicts) < len(items):

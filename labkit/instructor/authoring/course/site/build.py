@@ -7,7 +7,7 @@ import shlex
 import tempfile
 import time
 from collections.abc import Callable, Container, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from pathlib import Path
 
 from labkit.base.errors import CommandError, Conflict, LabkitError
@@ -15,8 +15,7 @@ from labkit.base.files.stored_file import replace_file
 from labkit.base.files.text_files import read_settings, read_text
 from labkit.base.files.written_files import WrittenFiles, content_hash
 from labkit.base.kubeapi.programs import installed_programs
-from labkit.base.lab.paths import LabPaths
-from labkit.grading.sandbox.temporary_lab import TemporaryLab
+from labkit.client.disposable_lab import DisposableLab
 from labkit.instructor.authoring.course.publish import write_preview
 from labkit.instructor.authoring.course.site.course_pages import CoursePages
 from labkit.instructor.authoring.course.site.images import fetch_with_login, link_downloads
@@ -111,12 +110,12 @@ class SiteBuild:
     def _record(self, notebook: Path, images: Sequence[str]) -> Run:
         """Run a notebook in a new lab, which has the images that this build has downloaded."""
         folder = self._copy / "notebooks"
-        with closing(TemporaryLab()) as lab:
+        with DisposableLab() as lab:
             lab.paths.prepare()
-            lab.copy_settings(LabPaths.from_environment().own)
+            lab.copy_settings(self._author.paths.own)
             link_downloads(self._image_cache, lab.paths.image_cache)
             try:
-                fetch_with_login(lab.paths, images, folder)
+                fetch_with_login(lab, self._author, images, folder)
                 return record_notebook(read_document(notebook), folder, lab)
             finally:
                 link_downloads(lab.paths.image_cache, self._image_cache)

@@ -14,12 +14,11 @@ from contextlib import closing
 from pathlib import Path
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.lab.paths import LabPaths
-from labkit.client import Client, ensure_daemon, lesson_labs
-from labkit.client.endpoint import docker_config_dir
+from labkit.client import Client, ensure_daemon
+from labkit.client.disposable_lab import DisposableLab
+from labkit.client.selection import Selection
 from labkit.commands.lab.locked_images import fetch_image
 from labkit.commands.surface import BufferSurface
-from labkit.grading.sandbox.temporary_lab import lab_environment
 from labkit.records.labs.disk_usage import pulled_names
 
 
@@ -33,13 +32,15 @@ def link_downloads(source: Path, target: Path) -> None:
             link.hardlink_to(path)
 
 
-def fetch_with_login(paths: LabPaths, names: Sequence[str], folder: Path) -> None:
+def fetch_with_login(
+    lab: DisposableLab, author: Selection, names: Sequence[str], folder: Path
+) -> None:
     """Put images of the course in `folder` into a lab's cache. Raises CommandError."""
     if not names:
         return
     process = subprocess.run(
         [sys.executable, "-P", "-m", __name__, *names],
-        env=lab_environment(paths) | {"DOCKER_CONFIG": os.path.abspath(docker_config_dir())},
+        env=lab.environment() | {"DOCKER_CONFIG": os.path.abspath(author.engine.config_dir)},
         cwd=folder,
         stdin=subprocess.DEVNULL,
         capture_output=True,
@@ -50,16 +51,16 @@ def fetch_with_login(paths: LabPaths, names: Sequence[str], folder: Path) -> Non
         raise CommandError(process.stderr.strip())
 
 
-def _fetch(names: Sequence[str]) -> None:
-    with lesson_labs.temporary_lab("site", Path.cwd()) as lab:
-        lesson_labs.select(lab)
-        with closing(Client(f"unix://{ensure_daemon(lab.paths).docker_socket}")) as client:
+def _fetch(selection: Selection, names: Sequence[str]) -> None:
+    with DisposableLab.for_lesson(selection, "site", Path.cwd()) as lab:
+        ensure_daemon(lab.paths)
+        with closing(Client.of_lab(lab.selection)) as client:
             for name in names:
                 fetch_image(client, name, BufferSurface())
 
 
 if __name__ == "__main__":
     try:
-        _fetch(sys.argv[1:])
+        _fetch(Selection.from_environment(), sys.argv[1:])
     except LabkitError as error:
         sys.exit("; ".join(filter(None, [error.message, error.hint])))

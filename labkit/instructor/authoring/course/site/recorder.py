@@ -17,7 +17,7 @@ from labkit.base.errors import CommandError
 from labkit.base.output.cell_phase import DISPLAY_PREFIX
 from labkit.base.output.sanitize import strip_ansi
 from labkit.base.types import JsonDict
-from labkit.grading.sandbox.temporary_lab import TemporaryLab
+from labkit.client.disposable_lab import DisposableLab
 from labkit.instructor.authoring.course.kernel import Kernel
 from labkit.instructor.authoring.course.site.privacy import MachineMask
 from labkit.instructor.authoring.course.site.run import Moment, Run, has_changed
@@ -35,13 +35,9 @@ _OPENED_PAGE = re.compile(r"data-page=.*?href='http://((?:[\w.-]+\.)?localhost|1
 _MAX_PAGE_BYTES = 100_000
 
 
-def record_notebook(document: Mapping[str, Any], folder: Path, lab: TemporaryLab) -> Run:
+def record_notebook(document: Mapping[str, Any], folder: Path, lab: DisposableLab) -> Run:
     """Run a notebook in `folder` and in `lab`. Raises CommandError if a cell fails."""
-    # The chapter must not run on an engine or a cluster that the author has selected.
-    environment = dict(lab.environment)
-    environment.pop("KUBECONFIG", None)
-    environment.pop("DOCKER_CONTEXT", None)
-    environment["DOCKER_CONFIG"] = str(lab.directory / "docker")
+    environment = lab.environment()
     environment["LABKIT_PREFETCH"] = "off"  # it would pull the next chapter's without the login
     chapter = "\n".join(map(source_of, document["cells"]))
     mask = MachineMask(chapter, [folder.parents[1], lab.directory])
