@@ -20,6 +20,7 @@ from pathlib import Path
 import yaml
 
 from labkit.base.errors import LabkitError
+from labkit.client.selection import Selection
 from labkit.instructor.authoring.course.site.build import SiteBuild, site_build
 from labkit.instructor.authoring.course.site.course_pages import CoursePages
 from labkit.instructor.authoring.course.site.figures import Figures
@@ -102,7 +103,12 @@ def main() -> None:
     manual_menu = yaml.safe_load((HERE / "manual.yml").read_text("utf-8"))
     out = ROOT / "build/site"
     try:
-        with site_build(course, ROOT / "build/site-runs", partial(print, flush=True)) as build:
+        with site_build(
+            Selection.from_environment(),
+            course,
+            ROOT / "build/site-runs",
+            partial(print, flush=True),
+        ) as build:
             if options.chapters != ["none"] or not kept_run(ELECTION, build.runs):
                 build.run(ELECTION)
             build.run_chapters(options.chapters or course.chapters)

@@ -72,7 +72,7 @@ class DisposableLab:
                 start_new_session=True,
                 pass_fds=[lock],
                 cwd="/",
-                env=daemon_environment(self.paths) | isolated_environment(self.selection),
+                env=daemon_environment(self.paths, self.environment()),
             )
 
     def environment(self) -> dict[str, str]:

@@ -175,10 +175,10 @@ def run_module(paths: LabPaths, module: str, *args: str) -> str:
     return process.stdout
 
 
-def daemon_environment(paths: LabPaths) -> dict[str, str]:
+def daemon_environment(paths: LabPaths, base: Mapping[str, str] = ENVIRONMENT) -> dict[str, str]:
     """Return the environment in which a Python process finds this lab and this labkit."""
     environment = {
-        **ENVIRONMENT,
+        **base,
         "LABKIT_HOME": str(paths.home),
         "LABKIT_RUN": str(paths.run),
     }

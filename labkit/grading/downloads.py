@@ -13,11 +13,12 @@ from labkit.base.errors import LabkitError, SystemFailure
 from labkit.base.lab.paths import LabPaths
 from labkit.base.lab.shared_packages import share_packages
 from labkit.client import Client, LabClient
+from labkit.client.selection import Selection
 from labkit.client.shutdown import take_down
 from labkit.client.spawn import ensure_daemon, is_daemon_running
 from labkit.commands.lab.locked_images import fetch_image
 from labkit.commands.surface import BufferSurface
-from labkit.grading.sandbox.interface import BaseLab
+from labkit.grading.sandbox.interface import BaseLab, BaseLabFactory
 
 _USES_LISTS = re.compile(r"\b(apt|apk)\b")
 
@@ -31,7 +32,7 @@ def download_images(names: Sequence[str], own: Client, say: Callable[[str], None
     """Fetch images into the user's own lab; a sandbox has no network. Return error messages."""
     if not names:
         return []
-    with running_own_lab():
+    with running_own_lab(own.selection.paths):
         for name in names:
             say(f"fetching the image {name}")
             try:
@@ -42,9 +43,8 @@ def download_images(names: Sequence[str], own: Client, say: Callable[[str], None
 
 
 @contextlib.contextmanager
-def running_own_lab() -> Iterator[None]:
+def running_own_lab(paths: LabPaths) -> Iterator[None]:
     """Run the user's own lab for the block; stop it again unless it has come into use."""
-    paths = LabPaths.from_environment()
     was_running = is_daemon_running(paths)
     ensure_daemon(paths)
     try:
@@ -56,21 +56,21 @@ def running_own_lab() -> Iterator[None]:
 
 def _is_in_use(paths: LabPaths) -> bool:
     with (
-        contextlib.closing(Client(f"unix://{paths.docker_socket}")) as own,
-        contextlib.closing(LabClient(f"unix://{paths.lab_socket}")) as lab,
+        contextlib.closing(Client.of_lab(Selection(paths))) as own,
+        contextlib.closing(LabClient(Selection(paths))) as lab,
     ):
         return bool(own.json("GET", "/containers/json")) or len(lab.json("GET", "/v1/nodes")) > 1
 
 
 def download_packages(
-    commands: Mapping[str, str], lab: BaseLab, store: Path, say: Callable[[str], None]
+    commands: Mapping[str, str], lab: BaseLab, factory: BaseLabFactory, say: Callable[[str], None]
 ) -> None:
     """Run each image's install command, and keep its downloads in the store. Raises LabkitError.
 
     A command runs once for each image, so that a regrade sees the same versions. The exception is
     apt and apk, whose lists all exercises share.
     """
-    catalog = LabPaths.from_environment().own.home / "catalog"
+    catalog, store = factory.users_lab.own.home / "catalog", factory.taken.parent
     for image, command in commands.items():
         key = f"{lab.world().image(image)['Id']} {command}"
         receipt = store / f"packages-{hashlib.sha256(key.encode()).hexdigest()[:16]}"

@@ -24,6 +24,7 @@ from labkit.base.kubeapi.programs import (
 from labkit.base.lab.lab_state import DISK
 from labkit.base.lab.paths import LabPaths
 from labkit.client import Client
+from labkit.client.selection import Selection
 from labkit.grading.downloads import (
     download_images,
     download_packages,
@@ -38,7 +39,7 @@ from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.report import format_points
 from labkit.lessons.checks.state.images import image_ids
 from labkit.records.course.notebook_file import read_notebook
-from labkit.records.labs.labs import current_lab
+from labkit.records.labs.labs import lab_at
 
 _PULL_S = 300.0
 _STORED_IMAGE = (sys.executable, "-P", "-m", "labkit.daemon.docker_host.stored_image")
@@ -75,14 +76,13 @@ def prepare_images(
     with factory.taken.with_name("preparing.lock").open("a") as lock:
         lock_file(lock, on_wait=lambda: say("waiting for another grader to prepare its images"))
         # Images on the disk of a lab's own kernel can be read only while that lab runs.
-        has_disk = (LabPaths.from_environment().home / DISK).exists()
-        with running_own_lab() if has_disk or factory.in_own_kernel else nullcontext():
+        needs_lab = (factory.users_lab.home / DISK).exists() or factory.in_own_kernel
+        with running_own_lab(factory.users_lab) if needs_lab else nullcontext():
             return _fill_store(exercise, factory, say, then)
 
 
-def own_images_version() -> str:
+def own_images_version(paths: LabPaths) -> str:
     """Return a text that changes whenever the images of the user's own lab do."""
-    paths = LabPaths.from_environment()
     files = [*paths.host_data("default").glob("image.db*"), *paths.home.glob(DISK)]
     return ",".join(
         str(path.stat().st_mtime_ns) for path in sorted(files) if path.suffix != ".db-shm"
@@ -95,7 +95,7 @@ def _fill_store(
     say: Callable[[str], None],
     then: Callable[[BaseLab], object],
 ) -> list[str]:
-    own = Client(f"unix://{LabPaths.from_environment().docker_socket}")
+    own = Client.of_lab(Selection.from_environment().in_lab(factory.users_lab))
     lab = factory.open(exercise, prepare_images=True)
     try:
         lab.wait_ready()
@@ -115,7 +115,9 @@ def _fill_store(
             # A pull in the sandbox builds a stand-in, with the same ID as in an offline lab.
             # A lesson's image is copied, so that its archives can be shared with the cache.
             needs_copy = (
-                stored_id or name in taken or (own_id and (has_registry() or current_lab()))
+                stored_id
+                or name in taken
+                or (own_id and (has_registry() or lab_at(factory.users_lab)))
             )
             if not needs_copy:
                 lab.pull(name, deadline_s=_PULL_S)
@@ -126,7 +128,7 @@ def _fill_store(
             taken[name] = own_id
             replace_file(factory.taken, json.dumps(taken))
         lab.unpack(names, deadline_s=_PULL_S)
-        download_packages(exercise.packages, lab, factory.taken.parent, say)
+        download_packages(exercise.packages, lab, factory, say)
         then(lab)
         lab.shut_down()
     except LabkitError as error:
@@ -159,9 +161,9 @@ def _id_of(own: Client, name: str) -> str | None:
     try:
         return str(own.json("GET", f"/images/{name}/json")["Id"])
     except Unavailable:
-        if not LabPaths.from_environment().host_data("default").is_dir():
+        if not own.selection.paths.host_data("default").is_dir():
             return None
-        process = subprocess.run([*_STORED_IMAGE, "id", name], capture_output=True, check=False)
+        process = _read_stored_image(own, "id", name, subprocess.PIPE)
         return process.stdout.decode().strip() or None
     except LabkitError:
         return None
@@ -173,9 +175,21 @@ def _take(lab: BaseLab, name: str, own: Client) -> bool:
         return lab.take(name, own)
     except Unavailable:
         with tempfile.TemporaryFile() as archive:
-            process = subprocess.run([*_STORED_IMAGE, "archive", name], stdout=archive, check=False)
+            process = _read_stored_image(own, "archive", name, archive.fileno())
             archive.seek(0)
             return not process.returncode and lab.load(iter(lambda: archive.read(1 << 20), b""))
+
+
+def _read_stored_image(
+    own: Client, output: str, name: str, stdout: int
+) -> subprocess.CompletedProcess[bytes]:
+    return subprocess.run(
+        [*_STORED_IMAGE, output, name],
+        env=own.selection.environment(),
+        stdout=stdout,
+        stderr=subprocess.DEVNULL,
+        check=False,
+    )
 
 
 def run_self_check(

@@ -50,21 +50,23 @@ def require_package(name: str) -> None:
 
 
 @contextmanager
-def open_factory(kernel: str = "", *, images: Path | None = None) -> Iterator[BaseLabFactory]:
+def open_factory(
+    kernel: str = "", *, paths: LabPaths, images: Path | None = None
+) -> Iterator[BaseLabFactory]:
     """Provide sandboxes in the kernel "machine" or "own". Raises NoSandbox.
 
     The default is LABKIT_KERNEL, or else the machine's kernel if it allows namespaces.
-    `images` is their image store, if not the grader's.
+    `paths` is the user's lab, and `images` is their image store, if not the grader's.
     """
     require_package("ipykernel")
-    images = images or grader_store(LabPaths.from_environment())
+    images = images or grader_store(paths)
     reason = _own_kernel_reason(kernel)
     if not reason:
-        with Zygote() as zygote, closing(LabFactory(zygote, images=images)) as factory:
+        with Zygote() as zygote, closing(LabFactory(zygote, paths, images=images)) as factory:
             yield factory
         return
     try:
-        guest_factory = GuestLabFactory(images=images)
+        guest_factory = GuestLabFactory(paths, images=images)
     except Unavailable as error:
         raise NoSandbox(f"{reason}; {error.message}", hint=error.hint) from error
     with closing(guest_factory):

@@ -50,8 +50,8 @@ _TAIL_BYTES = 1000
 class _Kernel:
     """A running kernel with `guest_server.py`. Its sockets are in the directory `run`."""
 
-    def __init__(self, run: Path, store: Path, index: Path) -> None:
-        self.paths = LabPaths(LabPaths.from_environment().own.home, run)
+    def __init__(self, home: Path, run: Path, store: Path, index: Path) -> None:
+        self.paths = LabPaths(home, run)
         self.cancelled: Callable[[], bool] = lambda: False
         self._log = run.with_suffix(".log")
         shutil.rmtree(run, ignore_errors=True)
@@ -191,7 +191,8 @@ class GuestLabFactory(BaseLabFactory):
     id_base = ID_BASE
     in_own_kernel = True
 
-    def __init__(self, *, images: Path) -> None:
+    def __init__(self, users_lab: LabPaths, *, images: Path) -> None:
+        self.users_lab = users_lab
         self._images = images
         self._lock = threading.Lock()
         images.mkdir(parents=True, exist_ok=True, mode=0o711)
@@ -211,7 +212,8 @@ class GuestLabFactory(BaseLabFactory):
             self._resources = stack.pop_all()
 
     def _boot(self) -> _Kernel:
-        return _Kernel(self._work / "run", self._images, self._work / INDEX_SOCKET)
+        home = self.users_lab.own.home
+        return _Kernel(home, self._work / "run", self._images, self._work / INDEX_SOCKET)
 
     @property
     def has_user_ids(self) -> bool:

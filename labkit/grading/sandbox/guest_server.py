@@ -104,7 +104,9 @@ def main(host_store: Path) -> None:
     mount(str(shared_package_directory(host_store)), str(packages), flags=MS_BIND)
     with (
         Zygote() as zygote,
-        closing(LabFactory(zygote, images=images, index=paths.run / INDEX_SOCKET)) as factory,
+        closing(
+            LabFactory(zygote, paths, images=images, index=paths.run / INDEX_SOCKET)
+        ) as factory,
         suppress(EOFError, ConnectionError),
     ):
         _Server(connection, factory, paths).serve()

@@ -12,6 +12,7 @@ from typing import Any, ClassVar, Protocol, TypedDict
 
 from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import LabkitError, Unavailable
+from labkit.base.lab.paths import LabPaths
 from labkit.client import Client
 from labkit.client.engine_api import EngineApi
 from labkit.client.packages import cache_packages
@@ -173,6 +174,8 @@ class BaseLab(ABC):
 class BaseLabFactory(ABC):
     """A factory for labs that share an image store. `LabFactory` describes the abstract methods."""
 
+    users_lab: LabPaths
+    """The lab from which images and packages are copied."""
     id_base: int | None
     in_own_kernel = False
     _images: Path

@@ -26,6 +26,7 @@ from labkit.base.kubeapi.programs import (
     installed_programs,
 )
 from labkit.base.lab.package_index import RELAY_VARIABLE
+from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client.kustomize import SANDBOX_KUBECTL, find_kubectl
 from labkit.client.storage import hold_grader_store
@@ -184,7 +185,10 @@ class LabFactory(BaseLabFactory):
     read-only to submissions. `index` is the socket of a package index that runs elsewhere.
     """
 
-    def __init__(self, zygote: Zygote, *, images: Path, index: Path | None = None) -> None:
+    def __init__(
+        self, zygote: Zygote, users_lab: LabPaths, *, images: Path, index: Path | None = None
+    ) -> None:
+        self.users_lab = users_lab
         self._zygote = zygote
         self._images = images
         self._groups = CgroupHierarchies.find(zygote.pid)

@@ -337,7 +337,9 @@ def check(call: Call) -> int:
     if call.flags["run"] and not errors:
         from labkit.instructor.authoring.course.trial_run import run_course
 
-        for finding in run_course(course, call.args, lambda text: _say(call, text)):
+        for finding in run_course(
+            call.client.selection.paths, course, call.args, lambda text: _say(call, text)
+        ):
             errors += not finding.is_ok
             _say(call, f"{'✔' if finding.is_ok else '✘'} {finding.text}")
             _say(call, *(f"    {line}" for line in "\n".join(finding.details).splitlines()))
@@ -391,7 +393,9 @@ def site(call: Call) -> int:
         raise CommandError("cannot build a site: no chapter is released yet", hint=hint)
     if names and (withheld := set(numbers) - course.chapters.keys()):
         raise CommandError(f"chapter {min(withheld)} is not released yet", hint=hint)
-    problems = build_course_site(course, out, numbers, call.flags["url"], partial(_say, call))
+    problems = build_course_site(
+        call.client.selection, course, out, numbers, call.flags["url"], partial(_say, call)
+    )
     for problem in problems:
         _say(call, *f"✘ {problem}".splitlines())
     _report_weeks(call, whole, course)

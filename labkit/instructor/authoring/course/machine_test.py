@@ -155,7 +155,7 @@ def run(call: Call) -> int:
         results.say(error)
     wait_for_abandoned_labs()
     sections = [("versions", "\n".join(versions()))]
-    with _inside_temporary_lab(call.selection.paths.own) as lab:
+    with _inside_temporary_lab(call.client.selection.paths.own) as lab:
         try:
             findings = diagnose(lab.paths)
             sections.append(("doctor", format_findings(findings)))
@@ -310,7 +310,7 @@ def _grade(exercise: Exercise, paths: LabPaths, results: Results) -> tuple[str, 
             return FAILED, problems
     results.record_images(paths, exercise.images)
     try:
-        with open_grader(exercise) as grader:
+        with open_grader(exercise, paths=paths) as grader:
             check = run_self_check(grader, jobs=1, count=1, say=_ignore_progress)
     except NoSandbox as error:
         return IMPOSSIBLE, [_describe_error(error)]

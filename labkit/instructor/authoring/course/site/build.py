@@ -16,6 +16,7 @@ from labkit.base.files.text_files import read_settings, read_text
 from labkit.base.files.written_files import WrittenFiles, content_hash
 from labkit.base.kubeapi.programs import installed_programs
 from labkit.client.disposable_lab import DisposableLab
+from labkit.client.selection import Selection
 from labkit.instructor.authoring.course.publish import write_preview
 from labkit.instructor.authoring.course.site.course_pages import CoursePages
 from labkit.instructor.authoring.course.site.images import fetch_with_login, link_downloads
@@ -72,8 +73,14 @@ class SiteBuild:
     """One build, from the students' version of a course. `runs` keeps the chapters' runs."""
 
     def __init__(
-        self, course: Course, scratch: Path, runs: Path, say: Callable[[str], None]
+        self,
+        author: Selection,
+        course: Course,
+        scratch: Path,
+        runs: Path,
+        say: Callable[[str], None],
     ) -> None:
+        self._author = author
         self._say = say
         self._copy = write_preview(course, scratch / "course").folder
         self.course = load_course(self._copy / SOURCE)
@@ -149,21 +156,28 @@ def _lacks_upstream(chapter: ChapterInfo) -> bool:
 
 
 @contextmanager
-def site_build(course: Course, runs: Path, say: Callable[[str], None]) -> Iterator[SiteBuild]:
+def site_build(
+    author: Selection, course: Course, runs: Path, say: Callable[[str], None]
+) -> Iterator[SiteBuild]:
     """Provide a build, whose intermediate files are removed afterwards. Raises LabkitError."""
     with tempfile.TemporaryDirectory(prefix="labkit-site-", ignore_cleanup_errors=True) as scratch:
         try:
-            yield SiteBuild(course, Path(scratch), runs, say)
+            yield SiteBuild(author, course, Path(scratch), runs, say)
         except OSError as error:
             hint = "check that the directory is writable, and that its disk has room"
             raise CommandError(f"cannot build the site: {error}", hint=hint) from None
 
 
 def build_course_site(
-    course: Course, out: Path, numbers: Container[str], url: str, say: Callable[[str], None]
+    author: Selection,
+    course: Course,
+    out: Path,
+    numbers: Container[str],
+    url: str,
+    say: Callable[[str], None],
 ) -> list[str]:
     """Write an instructor's site, for a course that is published at `url`. Return the problems."""
-    with site_build(course, course.root / ".labkit/site-runs", say) as build:
+    with site_build(author, course, course.root / ".labkit/site-runs", say) as build:
         build.run_chapters(numbers)
         setup = "Install labkit as your instructor describes, and run this"
         setup += ":" if url else ", with the course's address in place of `URL`:"
