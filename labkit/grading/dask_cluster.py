@@ -21,6 +21,7 @@ from typing import Any, NamedTuple
 from labkit.base.errors import InvalidParameter, LabkitError, Unavailable
 from labkit.base.files.extraction import extracting_to
 from labkit.base.version import __version__
+from labkit.client.selection import Selection
 from labkit.grading.reports.result import Result, private_folder, slug
 from labkit.grading.review_reason import ReasonKind
 from labkit.grading.runner import Cancelled, Grader, open_grader
@@ -221,7 +222,7 @@ class _WorkerState:
                 extractor.write(f"{run.exercise}/{name}", data, mode & 0o777)
         exercise = Exercise.load(work / "exercise" / run.exercise)
         grader = replace(
-            self.resources.enter_context(open_grader(exercise)),
+            self.resources.enter_context(open_grader(exercise, Selection.from_environment())),
             limits=run.limits,
             seed=run.seed,
             seeds_differ=run.seeds_differ,

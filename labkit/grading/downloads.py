@@ -70,7 +70,7 @@ def download_packages(
     A command runs once for each image, so that a regrade sees the same versions. The exception is
     apt and apk, whose lists all exercises share.
     """
-    catalog, store = factory.users_lab.own.home / "catalog", factory.taken.parent
+    catalog, store = factory.user.paths.own.home / "catalog", factory.taken.parent
     for image, command in commands.items():
         key = f"{lab.world().image(image)['Id']} {command}"
         receipt = store / f"packages-{hashlib.sha256(key.encode()).hexdigest()[:16]}"

@@ -18,6 +18,7 @@ import nbformat
 from papermill.exceptions import PapermillExecutionError
 
 from labkit.base.errors import InvalidParameter
+from labkit.client.selection import Selection
 from labkit.grading.cell_runner import CellRunner, ExecutionJournal
 from labkit.grading.replay.receipts import visible_score
 from labkit.grading.replay.session import ReplaySession
@@ -59,7 +60,7 @@ def grade_notebook(
         _LOG.info("The checks are those of %s", exercise.folder)
         exercise = exercise.for_notebook(notebook)
         try:
-            grader = stack.enter_context(open_grader(exercise))
+            grader = stack.enter_context(open_grader(exercise, Selection.from_environment()))
         except NoSandbox as error:
             if os.getenv("LABKIT_EXERCISE"):  # the caller asked for a mark
                 raise

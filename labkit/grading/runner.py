@@ -20,7 +20,7 @@ from pathlib import Path
 
 from labkit.base.errors import LabkitError, Unavailable
 from labkit.base.files.stored_file import replace_file
-from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.grading.cell_runner import ExecutionJournal, cell_number, execute_cells, session_engine
 from labkit.grading.findings import (
     check_doubts,
@@ -568,10 +568,10 @@ def _status_reason(result: Result) -> ReviewReason:
 
 
 @contextlib.contextmanager
-def open_grader(exercise: Exercise, kernel: str = "", *, paths: LabPaths) -> Iterator[Grader]:
+def open_grader(exercise: Exercise, user: Selection, kernel: str = "") -> Iterator[Grader]:
     """Provide a grader with the exercise's own limits. Raises LabkitError if none can run here."""
     require_package("papermill")
-    with open_factory(kernel, paths=paths) as factory:
+    with open_factory(user, kernel) as factory:
         yield Grader(exercise, factory, exercise.limits)
 
 

@@ -24,7 +24,6 @@ from labkit.base.kubeapi.programs import (
 from labkit.base.lab.lab_state import DISK
 from labkit.base.lab.paths import LabPaths
 from labkit.client import Client
-from labkit.client.selection import Selection
 from labkit.grading.downloads import (
     download_images,
     download_packages,
@@ -76,8 +75,8 @@ def prepare_images(
     with factory.taken.with_name("preparing.lock").open("a") as lock:
         lock_file(lock, on_wait=lambda: say("waiting for another grader to prepare its images"))
         # Images on the disk of a lab's own kernel can be read only while that lab runs.
-        needs_lab = (factory.users_lab.home / DISK).exists() or factory.in_own_kernel
-        with running_own_lab(factory.users_lab) if needs_lab else nullcontext():
+        needs_lab = (factory.user.paths.home / DISK).exists() or factory.in_own_kernel
+        with running_own_lab(factory.user.paths) if needs_lab else nullcontext():
             return _fill_store(exercise, factory, say, then)
 
 
@@ -95,7 +94,7 @@ def _fill_store(
     say: Callable[[str], None],
     then: Callable[[BaseLab], object],
 ) -> list[str]:
-    own = Client.of_lab(Selection.from_environment().in_lab(factory.users_lab))
+    own = Client.of_lab(factory.user)
     lab = factory.open(exercise, prepare_images=True)
     try:
         lab.wait_ready()
@@ -117,7 +116,7 @@ def _fill_store(
             needs_copy = (
                 stored_id
                 or name in taken
-                or (own_id and (has_registry() or lab_at(factory.users_lab)))
+                or (own_id and (has_registry() or lab_at(factory.user.paths)))
             )
             if not needs_copy:
                 lab.pull(name, deadline_s=_PULL_S)

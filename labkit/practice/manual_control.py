@@ -8,7 +8,6 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict, NotFound
-from labkit.base.lab.paths import LabPaths
 from labkit.client.controller.manual import Hold, Moves, is_manual, switch_on
 from labkit.client.kube import KubeClient
 from labkit.client.kube_api import KubeApi
@@ -144,7 +143,7 @@ def _manual_client(call: Call) -> KubeClient:
 
 def _context(lab: Client) -> KubeContext:
     """Return the context of the lab's cluster, if it has labkit's own control plane."""
-    if other := other_cluster():
+    if other := other_cluster(lab.selection):
         raise Conflict(
             f"only the lab's controllers can be switched off, but kubectl uses {other.description}",
             hint="%lab env",
@@ -157,4 +156,4 @@ def _context(lab: Client) -> KubeContext:
             "the controllers of the upstream control plane cannot be switched off",
             hint="use a cluster that was started without --upstream",
         )
-    return read_context(LabPaths.from_environment())
+    return read_context(lab.selection)

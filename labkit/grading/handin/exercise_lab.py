@@ -8,25 +8,35 @@ from pathlib import Path
 
 from labkit.base.errors import LabkitError
 from labkit.client import inherited
-from labkit.client.lab_selection import selected
+from labkit.client.lab_selection import in_lesson_lab
 from labkit.client.lesson_labs import use
-from labkit.records.labs.labs import LessonLab, all_labs, current_lab, is_enabled
+from labkit.client.selection import Selection
+from labkit.lessons.cells.kernel_selection import publish
+from labkit.records.labs.labs import LessonLab, all_labs, is_enabled, lab_at
 
 
 @contextmanager
-def exercise_lab(directory: Path, *, resumes: bool = True) -> Iterator[None]:
-    """Select and resume the lab of the exercise in `directory`, if it has one, for the block."""
+def exercise_lab(
+    terminal: Selection, directory: Path, *, resumes: bool = True
+) -> Iterator[Selection]:
+    """Select and resume the lab of the exercise in `directory`, if it has one, for the block.
+
+    The selection is also published, because the checks are a course's own code.
+    """
     labs = [
         lab
-        for lab in all_labs()
+        for lab in all_labs(terminal.paths)
         if lab.owner.startswith("exercise:") and lab.directory == directory.resolve()
     ]
     used = [lab for lab in labs if lab.used_at() and not lab.is_temporary]
-    lab = max(used, key=LessonLab.used_at) if used and is_enabled() else current_lab()
-    with selected(lab):
-        if lab and resumes:
-            with suppress(LabkitError):  # the checks then say that they cannot judge
-                if not inherited.is_in_lesson():
-                    inherited.set_aside()
-                use(lab)
-        yield
+    lab = max(used, key=LessonLab.used_at) if used and is_enabled() else lab_at(terminal.paths)
+    selection = in_lesson_lab(terminal, lab)
+    if lab and resumes:
+        with suppress(LabkitError):  # the checks then say that they cannot judge
+            if not selection.is_in_lesson:
+                selection, _ = inherited.for_lesson(selection)
+            use(lab)
+    try:
+        yield publish(selection)
+    finally:
+        publish(terminal)

@@ -20,30 +20,32 @@ EXPLAIN = "%explain"
 """The key of the diagnoses that a student asked for during an incident."""
 
 
-def hint_counts(exercise: str, directory: Path = Path()) -> dict[str, int]:
+def hint_counts(paths: LabPaths, exercise: str, directory: Path = Path()) -> dict[str, int]:
     """Return the number of hints that were read, by the name of the check or EXPLAIN.
 
     `directory` is in the course copy, if the exercise is in one.
     """
     copy = copy_around(directory)
-    path = upgrade_hint_counts(_file(exercise, copy), exercise, copy)
+    path = upgrade_hint_counts(paths, _file(paths, exercise, copy), exercise, copy)
     with suppress(OSError, ValueError, TypeError, AttributeError):
         stored = json.loads(path.read_bytes())
         return {key: int(count) for key, count in stored.items()}
     return {}
 
 
-def count_hint(exercise: str, key: str, number: int = 0, directory: Path = Path()) -> None:
+def count_hint(
+    paths: LabPaths, exercise: str, key: str, number: int = 0, directory: Path = Path()
+) -> None:
     """Record that the hint with this `number` was read, or without one, a further hint."""
-    own = _file(exercise, copy_around(directory))
+    own = _file(paths, exercise, copy_around(directory))
     with suppress(OSError, LabkitError):  # the hint is still shown
         own.parent.mkdir(parents=True, exist_ok=True)
-        counts = hint_counts(exercise, directory)
+        counts = hint_counts(paths, exercise, directory)
         counts[key] = max(counts.get(key, 0), number) if number else counts.get(key, 0) + 1
         replace_file(own, json.dumps(counts))
 
 
-def _file(exercise: str, copy: Path | None) -> Path:
+def _file(paths: LabPaths, exercise: str, copy: Path | None) -> Path:
     if copy is None:
-        return LabPaths.from_environment().own.home / "hint-counts" / f"{exercise}.outside.json"
+        return paths.own.home / "hint-counts" / f"{exercise}.outside.json"
     return copy / STATE / "local" / "hint-counts" / f"{exercise}.json"

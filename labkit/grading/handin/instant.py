@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, cast
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.lab.paths import LabPaths
 from labkit.client import kustomize
+from labkit.client.selection import Selection
 from labkit.client.targets.selection import selected_engine
 from labkit.grading.exercise_lookup import find_exercise
 from labkit.grading.handin.hint_counts import count_hint
@@ -73,6 +74,7 @@ class Hint:
 
 
 def check(
+    selection: Selection,
     exercise: str | None = None,
     *,
     seed: int | None = None,
@@ -92,18 +94,18 @@ def check(
             request_check()
         return Report(exercise or os.getenv("LABKIT_EXERCISE", ""), (), stage=stage)
     folder = find_edition(exercise)
-    world = local_world(folder.name, seed=seed, folder=folder)
+    world = local_world(selection, folder.name, seed=seed, folder=folder)
     if level is None:
         report = run_checks(folder, world, stage=stage)
     else:
-        report = _run_for_level(folder, world, level)
-    report = with_kept_points(report)
+        report = _run_for_level(selection.paths, folder, world, level)
+    report = with_kept_points(report, selection.paths)
     missing_images = sorted(set(failed_pulls) - image_ids(world, failed_pulls).keys())
     if missing_images and not report.passed:
         names = ", ".join(f"`{name}`" for name in missing_images)
         reason = f"the lab could not get {names}. Connect to a network, and `docker pull` it."
         report = _without_verdicts(report, reason)
-    elif not report.passed and kustomize.is_missed_in(LabPaths.from_environment()):
+    elif not report.passed and kustomize.is_missed_in(selection.paths):
         report = _without_verdicts(report, f"a command needed {kustomize.REQUIREMENT}.")
     else:
         scores = {r.check.name: None if r.is_unavailable_stage else r.score for r in report.results}
@@ -113,7 +115,7 @@ def check(
         if all(result.check.stage is None for result in report.results):
             required = replace(report, results=results or report.results)
             record_mark(Path(), folder.name, "required", required.score, required.max_score)
-    report = with_stop_losses(replace(report, level=level, target=world.target))
+    report = with_stop_losses(replace(report, level=level, target=world.target), selection.paths)
     return replace(
         with_stuck_rollouts(report, world),
         images=image_ids(world, _image_names(folder)),
@@ -124,13 +126,13 @@ def check(
     )
 
 
-def _run_for_level(folder: Path, world: World, level: int) -> Report:
+def _run_for_level(paths: LabPaths, folder: Path, world: World, level: int) -> Report:
     """Evaluate every visible check, but wait for the lab only in those of `level`.
 
     A check that passed last time may wait too. It may be waiting for the effect of its own request,
     and would otherwise lose its points.
     """
-    last_scores, results, hurried = last_check(folder.name), [], set()
+    last_scores, results, hurried = last_check(paths, folder.name), [], set()
     for definition in _visible_checks(folder):
         if (
             definition.level in (None, level)
@@ -246,13 +248,15 @@ def run_checks(
     return replace(run_all(folder.name, chosen, world), stage=stage)
 
 
-def local_world(exercise: str, *, seed: int | None = None, folder: Path | None = None) -> World:
+def local_world(
+    selection: Selection, exercise: str, *, seed: int | None = None, folder: Path | None = None
+) -> World:
     """Return the World of the selected engine and cluster, by default the lab's.
 
     A DOCKER_HOST that points to one of the lab's nodes still counts as this lab.
     """
-    engine = selected_engine()
-    lab_socket = partial(connect_unix, LabPaths.from_environment().docker_socket)
+    engine = selected_engine(selection)
+    lab_socket = partial(connect_unix, selection.paths.docker_socket)
     docker = BoundedHttpClient(
         lab_socket if engine.node else partial(engine.client.dial, _CONNECT_TIMEOUT_S)
     )
@@ -269,20 +273,21 @@ def local_world(exercise: str, *, seed: int | None = None, folder: Path | None =
     )
 
 
-def hints_for(exercise: str | None = None) -> dict[str, tuple[str, ...]]:
+def hints_for(selection: Selection, exercise: str | None = None) -> dict[str, tuple[str, ...]]:
     """Return the hints of each visible check that has any, by title."""
     folder = find_edition(exercise)
     checks = (definition for definition in _visible_checks(folder) if definition.has_hints)
-    return {definition.title: _hints_of(definition, folder) for definition in checks}
+    return {definition.title: _hints_of(selection, definition, folder) for definition in checks}
 
 
-def _hints_of(definition: Check, folder: Path) -> tuple[str, ...]:
+def _hints_of(selection: Selection, definition: Check, folder: Path) -> tuple[str, ...]:
     if definition.hints_for:
-        return tuple(definition.hints_for(local_world(folder.name, folder=folder)))
+        return tuple(definition.hints_for(local_world(selection, folder.name, folder=folder)))
     return definition.hints
 
 
 def next_hint(
+    selection: Selection,
     exercise: str | None = None,
     check: str | None = None,
     *,
@@ -297,10 +302,10 @@ def next_hint(
     if is_grading():
         return None
     folder = find_edition(exercise)
-    hints = hints_for(str(folder))
+    hints = hints_for(selection, str(folder))
     checks = [each for each in _visible_checks(folder, stage) if level in (None, each.level)]
     if check is None:
-        title = _first_unmet_title(checks, local_world(folder.name, folder=folder))
+        title = _first_unmet_title(checks, local_world(selection, folder.name, folder=folder))
     else:
         titles = (definition.title for definition in checks if definition.has_hints)
         title = next((name for name in titles if check.lower() in name.lower()), None)
@@ -310,7 +315,7 @@ def next_hint(
     number = min(_given.get(key, 0) + 1, len(hints[title]))
     _given[key] = number
     names = {definition.title: definition.name for definition in _visible_checks(folder)}
-    count_hint(folder.name, names[title], number, _notebook_directory())
+    count_hint(selection.paths, folder.name, names[title], number, _notebook_directory())
     return Hint(title, hints[title][number - 1], number, len(hints[title]))
 
 

@@ -15,6 +15,7 @@ from dataclasses import replace
 from typing import Any, TypedDict
 
 from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
 from labkit.client.lesson_labs import boot_report
 from labkit.client.resume_notice import describe_lost
 from labkit.grading.handin.upgrade_kept_points import PASS_VERSION, upgrade_passes
@@ -22,7 +23,7 @@ from labkit.lessons.checks.checks import CheckResult
 from labkit.lessons.checks.report import Report
 from labkit.lessons.checks.state.inventory import selected_inventory
 from labkit.records.course.answers import answers_for
-from labkit.records.labs.labs import current_lab
+from labkit.records.labs.labs import lab_at
 
 
 class _Basis(TypedDict):
@@ -35,9 +36,9 @@ class _Basis(TypedDict):
     """The answers and the objects, with the values of `_facts`."""
 
 
-def with_kept_points(report: Report) -> Report:
+def with_kept_points(report: Report, paths: LabPaths) -> Report:
     """Record the checks that pass, and count those that only a stop of the lab has undone."""
-    lab = current_lab()
+    lab = lab_at(paths)
     if lab is None or "lost" not in (boot := boot_report(lab)):
         return report
     path = lab.paths.home / "passed-checks.json"

@@ -4,33 +4,31 @@ from __future__ import annotations
 
 import json
 from contextlib import suppress
-from pathlib import Path
 
 from labkit.base.files.stored_file import replace_file
 from labkit.base.lab.paths import LabPaths
 from labkit.lessons.checks.report import Report
 from labkit.records.course.judged_by import JudgedBy
 
+_FILE = "last-check.json"
 _RECORD = ".judged_by"  # no exercise has such a name
 
 
-def _file() -> Path:
-    return LabPaths.from_environment().home / "last-check.json"
-
-
-def last_check(exercise: str, judged_by: JudgedBy | None = None) -> dict[str, float]:
-    """Return the points of each check by name, or {} if the selected lab has no such result.
+def last_check(
+    paths: LabPaths, exercise: str, judged_by: JudgedBy | None = None
+) -> dict[str, float]:
+    """Return the points of each check by name, or {} if the lab has no such result.
 
     A result from before a correction, whose checks are not those of `judged_by`, is none.
     """
     with suppress(OSError, ValueError, LookupError, TypeError, AttributeError):
-        stored = json.loads(_file().read_bytes())
+        stored = json.loads((paths.home / _FILE).read_bytes())
         if not (judged_by and judged_by.has_other_checks(JudgedBy.parse(stored.get(_RECORD)))):
             return dict(stored[exercise])
     return {}
 
 
-def remember_check(report: Report, *, only_if_better: bool = False) -> None:
+def remember_check(paths: LabPaths, report: Report, *, only_if_better: bool = False) -> None:
     """Store a result for the whole exercise.
 
     Hand in checks the lab too, but `only_if_better`: the student may have cleaned up after Check.
@@ -38,10 +36,10 @@ def remember_check(report: Report, *, only_if_better: bool = False) -> None:
     if report.stage is not None or report.target or not report.results:
         return
     if only_if_better and report.score <= sum(
-        last_check(report.exercise, report.judged_by).values()
+        last_check(paths, report.exercise, report.judged_by).values()
     ):
         return
     scores = {result.check.name: result.score for result in report.results}
     record = report.judged_by.to_json() if report.judged_by else None
     with suppress(OSError):  # the result is still shown
-        replace_file(_file(), json.dumps({report.exercise: scores, _RECORD: record}))
+        replace_file(paths.home / _FILE, json.dumps({report.exercise: scores, _RECORD: record}))

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
+from labkit.client.selection import Selection
 from labkit.client.storage import shrinking_grader_store
 from labkit.commands.grammar.dispatch import parse_command_line, whole_number
 from labkit.commands.grammar.tree import Command
@@ -59,18 +60,19 @@ def main(argv: Sequence[str]) -> int:
     directory = Path(operands[0]).resolve().parent if operands else Path.cwd()
     exercise = Exercise.load(find_exercise(flags["exercise"] or None, directory))
     path = Path(operands[0] if operands else f"{exercise.name}.ipynb")
-    with exercise_lab(directory, resumes=False):
-        view = rehearse(path, exercise, int(flags["seed"]) if flags["seed"] else None)
+    terminal = Selection.from_environment()
+    with exercise_lab(terminal, directory, resumes=False) as selection:
+        view = rehearse(selection, path, exercise, int(flags["seed"]) if flags["seed"] else None)
     if flags["json"]:
         print(json.dumps(view))
     else:
-        with exercise_lab(directory):
-            live = _live_report(edition_folder(exercise.folder, path), view["seed"])
+        with exercise_lab(terminal, directory) as selection:
+            live = _live_report(selection, edition_folder(exercise.folder, path), view["seed"])
         print(describe_rehearsal(view, live))
     return 0
 
 
-def rehearse(path: Path, exercise: Exercise, seed: int | None) -> StudentView:
+def rehearse(selection: Selection, path: Path, exercise: Exercise, seed: int | None) -> StudentView:
     """Grade the notebook at `path` and return the student's view of the result, with the seed."""
     if not path.is_file():
         raise InvalidParameter(
@@ -82,20 +84,20 @@ def rehearse(path: Path, exercise: Exercise, seed: int | None) -> StudentView:
         history = ExerciseHistory(None, original.name, path.absolute())
         work.notebook = history.with_restarts(work.notebook)
         receipt = Attachment(RECEIPT_FILE, with_variants(Receipt(), path).encode())
-        result, seed = grade_archive(work.archive([receipt]), original, seed)
+        result, seed = grade_archive(selection, work.archive([receipt]), original, seed)
     if result.status != "ok":
         result.notes += [f"without {name}: {reason}" for name, reason in work.left_out.items()]
     return {**student_view(result, exercise.title), "reason": result.reason, "seed": seed}
 
 
 def grade_archive(
-    archive: bytes, exercise: Exercise, seed: int | None = None
+    selection: Selection, archive: bytes, exercise: Exercise, seed: int | None = None
 ) -> tuple[Result, int]:
     """Grade a student's zip file. Return the result and its seed. Raises LabkitError."""
     with (
         tempfile.TemporaryDirectory(prefix="labkit-rehearsal-") as submissions,
         shrinking_grader_store(),
-        open_grader(exercise) as grader,
+        open_grader(exercise, selection) as grader,
     ):
         Path(submissions, "you.zip").write_bytes(archive)
         submission = find_submissions(Path(submissions), exercise)[0]
@@ -110,7 +112,7 @@ def _print_progress(text: str) -> None:
     print(text, file=sys.stderr)
 
 
-def _live_report(folder: Path, seed: int) -> ReportJson | None:
+def _live_report(selection: Selection, folder: Path, seed: int) -> ReportJson | None:
     """Return the checks' results in the student's own lab, or None if it does not respond."""
-    report = instant.check(str(folder), seed=seed)
+    report = instant.check(selection, str(folder), seed=seed)
     return None if report.undecided else report.to_json()

@@ -100,7 +100,7 @@ def _score(result: Result) -> float:
     return visible_score(result) or 0.0
 
 
-def supplied_text(exercise: Exercise, directory: Path) -> str:
+def supplied_text(exercise: Exercise, directory: Path, lab: LabPaths) -> str:
     """Return the exercise's own files, and the variables that its cells have computed.
 
     `directory` is where the student has worked.
@@ -109,7 +109,7 @@ def supplied_text(exercise: Exercise, directory: Path) -> str:
     if (directory / "checks.py").exists() and not (directory / HANDOUT).exists():
         # The original was lost, and the exercise was recovered with the student's files in it.
         paths = [exercise.notebook_path, exercise.folder / "checks.py"]
-    variables = recorded_variables(LabPaths.from_environment().home)
+    variables = recorded_variables(lab.home)
     texts = list(filter(None, variables.values()))
     for path in paths:
         with suppress(InvalidParameter):  # it is too large to hold a setting

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from labkit.base.lab.paths import LabPaths
 from labkit.base.output.listing import abbreviate
 from labkit.base.types import JsonDict
 from labkit.client.lesson_labs import boot_report
@@ -19,14 +20,14 @@ from labkit.lessons.checks.report import Report
 from labkit.lessons.recording.incident_restarts import restart_line
 from labkit.records.course.course_panel import START_AGAIN
 from labkit.records.labs.incident_records import IncidentRecord, built_incidents, saved_at
-from labkit.records.labs.labs import current_lab
+from labkit.records.labs.labs import lab_at
 
 _NAMES_MAX = 6
 
 
-def with_stop_losses(report: Report) -> Report:
+def with_stop_losses(report: Report, paths: LabPaths) -> Report:
     """Add what the last stop has removed, and how to bring it back, to a report that is unmet."""
-    lab = current_lab()
+    lab = lab_at(paths)
     unmet = [result for result in report.leading if result.outcome == "unmet"]
     if lab is None or report.target or not unmet:
         return report

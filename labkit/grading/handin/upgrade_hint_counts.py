@@ -11,10 +11,10 @@ from labkit.records.course.course_copy import copy_around
 from labkit.records.labs.labs import all_labs
 
 
-def upgrade_hint_counts(own: Path, exercise: str, copy: Path | None) -> Path:
+def upgrade_hint_counts(paths: LabPaths, own: Path, exercise: str, copy: Path | None) -> Path:
     """Move the shared counts to a copy's `own` file if it inherits them. Return where they are."""
-    shared = LabPaths.from_environment().own.home / "hint-counts" / f"{exercise}.json"
-    if own.exists() or not shared.exists() or not _was_first(exercise, copy):
+    shared = paths.own.home / "hint-counts" / f"{exercise}.json"
+    if own.exists() or not shared.exists() or not _was_first(paths, exercise, copy):
         return own
     try:
         own.parent.mkdir(parents=True, exist_ok=True)
@@ -25,12 +25,12 @@ def upgrade_hint_counts(own: Path, exercise: str, copy: Path | None) -> Path:
     return own
 
 
-def _was_first(exercise: str, copy: Path | None) -> bool:
+def _was_first(paths: LabPaths, exercise: str, copy: Path | None) -> bool:
     """Return whether this copy was the first to begin the exercise.
 
     Only that copy inherits the counts in the shared file.
     """
-    for lab in all_labs():  # a lab that was created later has a number after the same name
+    for lab in all_labs(paths):  # a lab that was created later has a number after the same name
         if lab.directory.name == exercise and lab.directory.exists() and not lab.is_temporary:
             return copy_around(lab.directory) == (copy and copy.resolve())
     return True

@@ -9,7 +9,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, SystemFailure, Unavailable
-from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.grading.sandbox.guest_lab import GuestLabFactory
 from labkit.grading.sandbox.interface import BaseLabFactory
 from labkit.grading.sandbox.lab import LabFactory, can_map_id_range, refuse_without_namespaces
@@ -51,22 +51,22 @@ def require_package(name: str) -> None:
 
 @contextmanager
 def open_factory(
-    kernel: str = "", *, paths: LabPaths, images: Path | None = None
+    user: Selection, kernel: str = "", *, images: Path | None = None
 ) -> Iterator[BaseLabFactory]:
     """Provide sandboxes in the kernel "machine" or "own". Raises NoSandbox.
 
     The default is LABKIT_KERNEL, or else the machine's kernel if it allows namespaces.
-    `paths` is the user's lab, and `images` is their image store, if not the grader's.
+    `images` is their image store, if not the grader's.
     """
     require_package("ipykernel")
-    images = images or grader_store(paths)
+    images = images or grader_store(user.paths)
     reason = _own_kernel_reason(kernel)
     if not reason:
-        with Zygote() as zygote, closing(LabFactory(zygote, paths, images=images)) as factory:
+        with Zygote() as zygote, closing(LabFactory(zygote, user, images=images)) as factory:
             yield factory
         return
     try:
-        guest_factory = GuestLabFactory(paths, images=images)
+        guest_factory = GuestLabFactory(user, images=images)
     except Unavailable as error:
         raise NoSandbox(f"{reason}; {error.message}", hint=error.hint) from error
     with closing(guest_factory):

@@ -25,6 +25,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.base.lab.shared_packages import shared_package_directory
 from labkit.base.output.sanitize import for_terminal
 from labkit.client.module_wait import wait_for_modules
+from labkit.client.selection import Selection
 from labkit.client.spawn import daemon_environment
 from labkit.client.storage import hold_grader_store
 from labkit.grading.sandbox.interface import BaseLab, BaseLabFactory, SandboxState
@@ -191,8 +192,8 @@ class GuestLabFactory(BaseLabFactory):
     id_base = ID_BASE
     in_own_kernel = True
 
-    def __init__(self, users_lab: LabPaths, *, images: Path) -> None:
-        self.users_lab = users_lab
+    def __init__(self, user: Selection, *, images: Path) -> None:
+        self.user = user
         self._images = images
         self._lock = threading.Lock()
         images.mkdir(parents=True, exist_ok=True, mode=0o711)
@@ -212,7 +213,7 @@ class GuestLabFactory(BaseLabFactory):
             self._resources = stack.pop_all()
 
     def _boot(self) -> _Kernel:
-        home = self.users_lab.own.home
+        home = self.user.paths.own.home
         return _Kernel(home, self._work / "run", self._images, self._work / INDEX_SOCKET)
 
     @property

@@ -19,6 +19,7 @@ from labkit.base.errors import LabkitError
 from labkit.base.lab.paths import LabPaths
 from labkit.base.lab.shared_packages import shared_package_directory
 from labkit.base.linux.syscalls import MS_BIND, mount
+from labkit.client.selection import Selection
 from labkit.grading.sandbox.interface import SandboxState
 from labkit.grading.sandbox.lab import Lab, LabFactory
 from labkit.grading.sandbox.launcher import Zygote
@@ -105,7 +106,7 @@ def main(host_store: Path) -> None:
     with (
         Zygote() as zygote,
         closing(
-            LabFactory(zygote, paths, images=images, index=paths.run / INDEX_SOCKET)
+            LabFactory(zygote, Selection(paths), images=images, index=paths.run / INDEX_SOCKET)
         ) as factory,
         suppress(EOFError, ConnectionError),
     ):

@@ -12,10 +12,10 @@ from typing import Any, ClassVar, Protocol, TypedDict
 
 from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import LabkitError, Unavailable
-from labkit.base.lab.paths import LabPaths
 from labkit.client import Client
 from labkit.client.engine_api import EngineApi
 from labkit.client.packages import cache_packages
+from labkit.client.selection import Selection
 from labkit.grading.sandbox.session import CellOutcome
 from labkit.lessons.checks.exercise import Exercise, Limits
 from labkit.lessons.checks.state.bounded_http import BoundedHttpClient, connect_unix
@@ -174,8 +174,8 @@ class BaseLab(ABC):
 class BaseLabFactory(ABC):
     """A factory for labs that share an image store. `LabFactory` describes the abstract methods."""
 
-    users_lab: LabPaths
-    """The lab from which images and packages are copied."""
+    user: Selection
+    """The lab from which images and packages are copied, and the logins that fetch them."""
     id_base: int | None
     in_own_kernel = False
     _images: Path

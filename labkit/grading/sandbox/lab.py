@@ -26,9 +26,9 @@ from labkit.base.kubeapi.programs import (
     installed_programs,
 )
 from labkit.base.lab.package_index import RELAY_VARIABLE
-from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client.kustomize import SANDBOX_KUBECTL, find_kubectl
+from labkit.client.selection import Selection
 from labkit.client.storage import hold_grader_store
 from labkit.grading.sandbox.cgroups import CgroupHierarchies, SubmissionCgroup
 from labkit.grading.sandbox.interface import BaseLab, BaseLabFactory, SandboxState
@@ -186,9 +186,9 @@ class LabFactory(BaseLabFactory):
     """
 
     def __init__(
-        self, zygote: Zygote, users_lab: LabPaths, *, images: Path, index: Path | None = None
+        self, zygote: Zygote, user: Selection, *, images: Path, index: Path | None = None
     ) -> None:
-        self.users_lab = users_lab
+        self.user = user
         self._zygote = zygote
         self._images = images
         self._groups = CgroupHierarchies.find(zygote.pid)

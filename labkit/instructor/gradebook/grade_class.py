@@ -18,6 +18,7 @@ from shlex import quote
 from types import FrameType
 
 from labkit.base.errors import InvalidParameter
+from labkit.client.selection import Selection
 from labkit.grading.dask_cluster import DaskCluster
 from labkit.grading.replay.capacity import Capacity
 from labkit.grading.replay.exclusive import RunLock
@@ -94,7 +95,7 @@ def grade_class(options: Options) -> int:
         directory.grading() as products,
         _signals(cancel),
         closing(DaskCluster(address, force=options.force)) if address else nullcontext() as cluster,
-        open_grader(exercise, options.kernel) as grader,
+        open_grader(exercise, Selection.from_environment(), options.kernel) as grader,
     ):
         record, contents = directory.record, directory.contents
         with directory.reading():

@@ -14,6 +14,7 @@ from typing import Any
 from tornado.web import HTTPError
 
 from labkit.base.errors import LabkitError
+from labkit.base.lab.paths import LabPaths
 from labkit.client.lab_selection import OWN
 from labkit.jupyter.server.workloads import find_lab
 from labkit.lessons.outline.index import chapters, lesson_of
@@ -24,13 +25,13 @@ GRACE_S = 10
 """The time in which a tab that was closed by mistake comes back with its live views."""
 
 
-def can_resume(folder: Path, notebook: Path) -> bool:
+def can_resume(server: LabPaths, folder: Path, notebook: Path) -> bool:
     """Return whether a notebook is a chapter of this copy that a new kernel can continue."""
     if is_course(folder):  # an author's kernel has more in it than the chapter's steps
         return False
     for chapter in chapters(course_of(folder)):
         if notebook == folder / "notebooks" / chapter.notebook.name:
-            lab, paths = find_lab(folder, notebook)
+            lab, paths = find_lab(server, folder, notebook)
             if paths is None:  # no part has begun
                 return True
             if lab == OWN:  # only a lesson's own lab keeps a journal

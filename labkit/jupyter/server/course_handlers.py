@@ -25,6 +25,7 @@ from tornado import web
 from tornado.ioloop import IOLoop
 
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError
+from labkit.base.lab.paths import LabPaths
 from labkit.base.packages.uml_modules import build_percent
 from labkit.base.types import JsonDict
 from labkit.jupyter.server.hub import COURSE_COPY, is_course_hub
@@ -105,10 +106,11 @@ class _LabHandler(_CourseHandler):
             from labkit.jupyter.server.lesson_files import describe_workspace
             from labkit.jupyter.server.workloads import lesson_workloads
 
+            paths, course, lesson = LabPaths.from_environment(), folder.resolve(), path.resolve()
             try:
-                lab = lesson_workloads(folder.resolve(), path.resolve()) if path.is_file() else None
-                if lab and path.resolve().is_relative_to(folder.resolve()):
-                    lab |= describe_workspace(folder.resolve(), path.resolve(), lab["name"])
+                lab = lesson_workloads(paths, course, lesson) if path.is_file() else None
+                if lab and lesson.is_relative_to(course):
+                    lab |= describe_workspace(paths, course, lesson, lab["name"])
             except LabkitError as error:
                 lab = {"state": "unknown", "groups": [], "message": error.message}
             return {"revision": revision(folder), "lab": lab, "modules_percent": build_percent()}
@@ -142,7 +144,9 @@ class _ClosedHandler(_CourseHandler):
         def work(folder: Path, path: Path) -> JsonDict:
             from labkit.jupyter.server.closed_chapters import can_resume, stop_when_unused
 
-            may_stop = partial(can_resume, folder.resolve(), path.resolve())
+            may_stop = partial(
+                can_resume, LabPaths.from_environment(), folder.resolve(), path.resolve()
+            )
             name = path.relative_to(self.root).as_posix()
             loop.add_callback(stop_when_unused, sessions, name, may_stop)
             return {}

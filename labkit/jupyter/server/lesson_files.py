@@ -24,9 +24,9 @@ _MAX_DIRECTORIES = 30
 _NOT_LISTED = (".ipynb", ".zip", ".tar", ".gz", "node_modules", "__pycache__", "venv")
 
 
-def describe_workspace(folder: Path, lesson: Path, lab_name: str) -> JsonDict:
+def describe_workspace(server: LabPaths, folder: Path, lesson: Path, lab_name: str) -> JsonDict:
     """Describe the workspace of a lesson of the course in `folder`."""
-    lab, terminal, has_begun = existing_labs().get(lab_name), terminal_name(lab_name), True
+    lab, terminal, has_begun = existing_labs(server).get(lab_name), terminal_name(lab_name), True
     directory: Path | None = None
     if lesson == folder / PROJECT:
         directory, terminal = folder / "project", PROJECT_TERMINAL
@@ -40,7 +40,7 @@ def describe_workspace(folder: Path, lesson: Path, lab_name: str) -> JsonDict:
             has_begun = bool(journal and journal.part)
     elif lesson.parent != folder:
         directory = lesson.parent
-    paths = lab.paths if lab else LabPaths.from_environment().own
+    paths = lab.paths if lab else server.own
     files = {}
     if directory and directory.is_dir() and directory.is_relative_to(folder):
         files = _files(directory)

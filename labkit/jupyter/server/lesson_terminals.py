@@ -128,17 +128,18 @@ def start_in_lessons(manager: Any, root: Path, scripts: Path, *, only_named: boo
             return create(**options)
         if only_named and not str(options.get("name")).startswith(_PREFIX):
             return create(**options)
+        paths = LabPaths.from_environment()
         try:
-            requested = options.pop("lab", None) or _lab_of_terminal(options.get("name"))
-            name, directory = _location(root, requested, options.get("cwd"))
-            lab = find_lab(name)
+            requested = options.pop("lab", None) or _lab_of_terminal(paths, options.get("name"))
+            name, directory = _location(paths, root, requested, options.get("cwd"))
+            lab = find_lab(name, paths)
         except LabkitError as error:
             raise web.HTTPError(404, error.message) from error
         environment = {**variables, **(lab.environment() if lab else {}), LAB_VARIABLE: name}
         if str(options.get("name")).startswith(PROJECT_TERMINAL):
             environment["LABKIT_IN_PROJECT"] = "1"
         elif str(options.get("name")).startswith(_TOUR_TERMINAL):
-            separate = LabPaths.from_environment().separate
+            separate = paths.separate
             environment.update(LABKIT_HOME=str(separate.home), LABKIT_RUN=str(separate.run))
             environment.update(DOCKER_HOST="", DOCKER_CONTEXT="default", KUBECONFIG="")
         environment.update(options.get("extra_env") or {})
@@ -153,9 +154,9 @@ def terminal_name(lab: str) -> str:
     return _PREFIX + re.sub(r"\W", "_", lab, flags=re.ASCII)
 
 
-def _lab_of_terminal(name: object) -> str | None:
+def _lab_of_terminal(paths: LabPaths, name: object) -> str | None:
     """Return the lab of a terminal's name, to which a further terminal adds `__` and a number."""
-    labs = {terminal_name(lab): lab for lab in existing_labs()}
+    labs = {terminal_name(lab): lab for lab in existing_labs(paths)}
     labs |= {PROJECT_TERMINAL: OWN, _TOUR_TERMINAL: OWN}
     return labs.get(re.sub(r"__\d+$", "", str(name)))
 
@@ -179,22 +180,22 @@ def _with_startup_file(command: list[str], startup: Path) -> tuple[list[str], di
     return ["/bin/sh", str(startup / "other"), *command], {}
 
 
-def _location(root: Path, name: object, cwd: str | None) -> tuple[str, Path]:
+def _location(paths: LabPaths, root: Path, name: object, cwd: str | None) -> tuple[str, Path]:
     """Return the name of a new terminal's lab, and its directory. Raises LabkitError."""
     # Jupyter resolves the file browser's top directory, "", to where the server was started.
     start = root if cwd in (None, os.path.realpath("")) else Path(str(cwd))
-    last_name, last_directory = last_cell() or (OWN, root)
-    is_usable = last_name in existing_labs() and last_directory.is_dir()
+    last_name, last_directory = last_cell(paths) or (OWN, root)
+    is_usable = last_name in existing_labs(paths) and last_directory.is_dir()
     if is_usable and name in (None, last_name) and last_directory.is_relative_to(start):
         return last_name, last_directory
     if name is not None:
-        lab = find_lab(str(name))
+        lab = find_lab(str(name), paths)
         directories = []
         if lab and lab.owner != PRACTICE:
             directories = [lab.directory / workdir_name(lab.owner), lab.directory]
         return str(name), next(filter(Path.is_dir, directories), start)
     # A deleted course copy leaves labs with the same directories.
-    for lab in sorted(all_labs(), key=LessonLab.used_at, reverse=True):
+    for lab in sorted(all_labs(paths), key=LessonLab.used_at, reverse=True):
         is_chapter = lab.owner.startswith("chapter:")
         directory = lab.directory / workdir_name(lab.owner) if is_chapter else lab.directory
         if start.is_relative_to(directory) and lab.owner != PRACTICE and not lab.is_temporary:

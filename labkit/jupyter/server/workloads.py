@@ -18,6 +18,7 @@ from labkit.base.types import JsonDict
 from labkit.client import ConnectFailed
 from labkit.client.engine_api import EngineApi, LabApi
 from labkit.client.lab_selection import OWN
+from labkit.client.selection import Selection
 from labkit.client.targets.selection import DEFAULT_NODE
 from labkit.lessons.cells.upgrade import is_begun_in_personal_lab
 from labkit.lessons.outline.lesson import chapter_number
@@ -65,13 +66,13 @@ def _line(program: str, *args: str) -> str:
     return " ".join([program, *args]) if all(map(_PLAIN_WORD.fullmatch, args)) else ""
 
 
-def lesson_workloads(folder: Path, notebook: Path) -> JsonDict:
+def lesson_workloads(server: LabPaths, folder: Path, notebook: Path) -> JsonDict:
     """Return the name, the state and the objects of a lesson's lab. Raises LabkitError."""
-    name, paths = find_lab(folder, notebook)
+    name, paths = find_lab(server, folder, notebook)
     if paths is None:
         return {"name": name, "state": "new", "groups": []}
     try:
-        with closing(LabApi(f"unix://{paths.lab_socket}", timeout_s=_TIMEOUT_S)) as lab:
+        with closing(LabApi(Selection(paths), timeout_s=_TIMEOUT_S)) as lab:
             groups = [group for group in _groups(lab, paths) if group["rows"] or group["note"]]
     except ConnectFailed:
         return {"name": name, "state": "stopped", "groups": []}
@@ -80,10 +81,9 @@ def lesson_workloads(folder: Path, notebook: Path) -> JsonDict:
     return {"name": name, "state": "running", "groups": groups}
 
 
-def find_lab(folder: Path, notebook: Path) -> tuple[str, LabPaths | None]:
+def find_lab(server: LabPaths, folder: Path, notebook: Path) -> tuple[str, LabPaths | None]:
     """Return the name and the paths of a notebook's lab; no paths if it does not exist yet."""
-    own = OWN, LabPaths.from_environment().own
-    separate = LabPaths.from_environment().separate
+    own, separate = (OWN, server.own), server.separate
     # Before its first cell and after `%lab separate off`, the tour uses the learner's lab.
     if notebook == folder / "tour.ipynb" and separate.lab_socket.exists():
         return TOUR_LAB, separate
@@ -91,7 +91,7 @@ def find_lab(folder: Path, notebook: Path) -> tuple[str, LabPaths | None]:
     if not is_enabled() or notebook.suffix != ".ipynb":
         return own
     # A deleted course copy leaves labs with the same directories.
-    for lab in sorted(all_labs(), key=LessonLab.used_at, reverse=True):
+    for lab in sorted(all_labs(server), key=LessonLab.used_at, reverse=True):
         is_owner = lab.owner == f"chapter:{notebook.name[:2]}" or lab.owner.startswith("exercise:")
         is_lessons = is_owner and lab.directory == notebook.parent and not lab.is_temporary
         if lab.name == PRACTICE if is_drill else is_lessons:
@@ -188,7 +188,10 @@ def _swarm_group(paths: LabPaths, managers: list[str]) -> JsonDict:
     for node in managers:
         socket = paths.run / "nodes" / node / "docker.sock"
         address = f"unix://{paths.docker_socket if node == DEFAULT_NODE else socket}"
-        with suppress(LabkitError), closing(EngineApi(address, timeout_s=_TIMEOUT_S)) as engine:
+        with (
+            suppress(LabkitError),
+            closing(EngineApi(Selection(paths), address, timeout_s=_TIMEOUT_S)) as engine,
+        ):
             services = engine.json("GET", "/services", query={"status": True})
             rows = [_swarm_row(service, node) for service in services]
             return _group("Swarm services", f"{_docker(node)} service ls", rows)

@@ -27,18 +27,18 @@ class ExamCells(Stage):
             step, self._step = self._step, ""
             self._cell.close()
             has_failed = any(status for _, status in self._statuses) or not cell.has_succeeded
-            note("end", step, status=int(has_failed))
+            note("end", step, paths=cell.selection.paths, status=int(has_failed))
 
     def start_cell(self, cell: CellRun) -> None:
         if self._step or not cell.is_in_history:  # loading labkit may have started it
             return
-        directory, source = running_exam(), cell.source
+        directory, source = running_exam(cell.selection.paths), cell.source
         if directory is None or not is_work(source.replace("%load_ext labkit", "")):
             return
         from labkit.practice.exam.recorder import Recorder
 
         try:
-            recorder = Recorder(directory)
+            recorder = Recorder(directory, cell.selection)
             task = recorder.task_at(directory / recorder.working_directory())
             task = task or recorder.attempt.open_task
             step = recorder.step("cell", task, source, source=source, cell_id=cell.id or "")

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
 from labkit.client.lab_selection import current_name
-from labkit.commands.advice.exam_mode import pause_advice, resume_advice
 from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.terminal import run_for_lab
@@ -34,6 +33,7 @@ from labkit.practice.exam.practice_state import STATE_NAME, PracticeState, load_
 from labkit.practice.exam.supervised import checked_minutes
 from labkit.practice.exam.task_points import earned_share
 from labkit.records.exam_journal import running_exam
+from labkit.records.help_policy import pause_advice, resume_advice
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -126,7 +126,7 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "lab
     """Run `exam …`."""
     tree = replace(TABLE, program=f"{prog} exam")
     has_own_flag = any(word.startswith(("--student", "--again")) for word in words)
-    if has_own_flag or running_exam() or is_exam(Path()):
+    if has_own_flag or running_exam(lab.selection.paths) or is_exam(Path()):
         commands = (
             replace(c, handler=_SUPERVISED.get(c.handler, c.handler)) for c in tree.commands
         )
@@ -289,7 +289,8 @@ def start(call: Call) -> None:
         runner.ensure_unused()  # the cluster starts before the clock does
     state = {"seeds": [t.seed for t in tasks], "names": [t.names[0] for t in tasks], "open": 0}
     ends = int(time.time()) + 60 * call.flags["minutes"]
-    save_state(STATE_NAME, {**state, "ends": ends, "results": {}, "lab": current_name()})
+    lab = current_name(call.client.selection.paths)
+    save_state(STATE_NAME, {**state, "ends": ends, "results": {}, "lab": lab})
     say(call, f"Practice exam {seed}. {_NOTICE}", "")
     status(call)
     say(
@@ -324,7 +325,7 @@ def task(call: Call) -> None:
         number = _number(call, tasks)
         if not state.get("finished"):
             _ensure_time(call, state)
-            pause_advice(state["ends"])
+            pause_advice(call.client.selection.paths, state["ends"])
             if state["open"] in tasks and state["open"] != number:
                 _judge(call, tasks[state["open"]], state["open"], state)
                 if problem := state["not_judged"].get(str(state["open"])):
@@ -363,7 +364,7 @@ def finish(call: Call) -> None:
     tasks, state = _current(call)
     if not state.get("finished"):
         _close(call, tasks, state)
-    resume_advice()
+    resume_advice(call.client.selection.paths)
     shares = {
         number: 1.0 if number in state["solved"] else state["shares"].get(str(number), 0.0)
         for number in tasks

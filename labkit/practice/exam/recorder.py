@@ -16,8 +16,9 @@ from typing import Any
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.files.private_directory import make_private
 from labkit.client import inherited
-from labkit.client.lab_selection import selected
 from labkit.client.lesson_labs import hold, release
+from labkit.client.selection import Selection
+from labkit.lessons.cells.kernel_selection import publish, with_variables
 from labkit.lessons.checks.state.inventory import selected_inventory
 from labkit.lessons.recording.capture import record_run, stream, used_variables
 from labkit.lessons.recording.command_line import CommandLine, flagged_files
@@ -32,18 +33,11 @@ from labkit.records.exam_journal import STEP_VARIABLE, VIEW_HOME_VARIABLE
 from labkit.records.labs.labs import LessonLab, lab_of
 
 
-@contextmanager
-def task_lab(lab: LessonLab) -> Iterator[None]:
-    """Select a task's lab, also over an engine or a cluster that the student normally uses."""
-    with selected(lab):
-        inherited.set_aside(needs_lab=True)
-        yield
-
-
 class Recorder:
     """The exam that a student has started in `directory`. Raises InvalidParameter."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, selection: Selection) -> None:
+        self.selection = selection
         self.exam = Exam.load(directory)
         self.directory = self.exam.folder
         make_private(self.directory)
@@ -74,13 +68,22 @@ class Recorder:
             raise Conflict(
                 "no task of the exam is open", hint=f"%lab exam task {shlex.quote(number)}"
             )
-        lab = lab_of(work[0]["lab"], self.directory)
+        lab = lab_of(work[0]["lab"], self.directory, self.selection.paths)
         if not lab.used_at():
             raise Conflict(
                 f"the lab of task {number} is not on this machine; its recorded work still counts",
                 hint=f"to replace that work: %lab exam task {shlex.quote(number)} --again",
             )
         return lab
+
+    @contextmanager
+    def task_lab(self, lab: LessonLab) -> Iterator[Selection]:
+        """Let the student's code reach a task's lab, whatever engine or cluster they normally use."""
+        selection, _ = inherited.for_lesson(self.selection.in_lab(lab.paths), needs_lab=True)
+        try:
+            yield publish(selection)
+        finally:
+            publish(self.selection)
 
     def files(self, task: str) -> Iterator[tuple[str, os.stat_result]]:
         """Yield the files that a task can use: those of the exam's directory, but no other's."""
@@ -150,17 +153,16 @@ class Recorder:
         self.ensure_time()
         cwd = self.working_directory()
         lab = self.lab(task)
-        with task_lab(lab):
+        with self.task_lab(lab):
             self.record_files(task)
             hold(lab)
             step = os.urandom(6).hex()
             pasted = describe_pasted(text, selected_inventory().items.values()) if text else []
             self.add(kind, task=task, id=step, cwd=cwd.as_posix(), pasted=pasted, **fields)
-            os.environ[STEP_VARIABLE] = step
             try:
-                yield step
+                with with_variables({STEP_VARIABLE: step}):
+                    yield step
             finally:
-                os.environ.pop(STEP_VARIABLE, None)
                 release()
 
     def working_directory(self) -> Path:
@@ -180,19 +182,21 @@ def _digest(data: bytes | None, status: os.stat_result) -> str:
     return f"{content} {status.st_size} {status.st_mode & stat.S_IXUSR}"
 
 
-def run_in_exam(directory: Path, argv: Sequence[str], run: Callable[[], int]) -> int:
+def run_in_exam(
+    directory: Path, argv: Sequence[str], run: Callable[[], int], selection: Selection
+) -> int:
     """Record `labkit ARGV`, and `run` it in the open task's lab. Raises LabkitError."""
-    recorder = Recorder(directory)
+    recorder = Recorder(directory, selection)
     task = recorder.attempt.open_task
     _ensure_files_are_recorded(recorder, task, argv)
     line, parsed = shlex.join(argv), CommandLine(argv)
     lab = recorder.lab(task)
-    if os.environ.get(VIEW_HOME_VARIABLE) not in (None, str(lab.paths.home)):
+    if os.getenv(VIEW_HOME_VARIABLE) not in (None, str(lab.paths.home)):
         raise Conflict(
             f"this view does not show the lab of {task}, which is open",
             hint="run the view's cell again, or open its task",
         )
-    with task_lab(lab):
+    with recorder.task_lab(lab):
         environment = used_variables(parsed)
     fields = {"line": line, "environment": environment, "stdin": stream(0), "stdout": stream(1)}
     with recorder.step("command", task, "" if parsed.only_prints else line, **fields) as step:

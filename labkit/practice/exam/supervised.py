@@ -17,7 +17,6 @@ from pathlib import Path
 from labkit.base.errors import Conflict, InvalidParameter, NotFound
 from labkit.base.files.stored_file import replace_file
 from labkit.base.files.text_files import read_text
-from labkit.base.lab.paths import LabPaths
 from labkit.client.lesson_labs import use
 from labkit.client.shutdown import take_down
 from labkit.commands.grammar.tree import Call
@@ -29,7 +28,7 @@ from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.session import program, say
 from labkit.practice.exam.attempt import METADATA_KEY, ExamEntry
 from labkit.practice.exam.definition import TASKS, UNOPENED, Exam, ExamTask, identity
-from labkit.practice.exam.recorder import Recorder, task_lab
+from labkit.practice.exam.recorder import Recorder
 from labkit.practice.exam.redacted_journal import redact_journal
 from labkit.practice.exam.state_recording import record_states
 from labkit.practice.exam.upgrade import JOURNAL_VERSION
@@ -66,9 +65,10 @@ def checked_minutes(minutes: int) -> int:
 
 
 def _running(call: Call) -> Recorder:
-    if directory := exam_journal.running_exam():
-        return Recorder(directory)
-    if exam_journal.read_entries(Path()) and Recorder(Path()).attempt.of_kind("finish"):
+    selection = call.client.selection
+    if directory := exam_journal.running_exam(selection.paths):
+        return Recorder(directory, selection)
+    if exam_journal.read_entries(Path()) and Recorder(Path(), selection).attempt.of_kind("finish"):
         raise Conflict("the exam is finished", hint=f"{program(call)} exam finish names its file")
     raise NotFound(
         "no supervised exam is running",
@@ -84,7 +84,8 @@ def _time_left(recorder: Recorder) -> str:
 @session.build_lock()
 def start(call: Call) -> None:
     """Run `exam start`. In a directory with a journal, it continues that attempt."""
-    running = exam_journal.running_exam()
+    paths = call.client.selection.paths
+    running = exam_journal.running_exam(paths)
     if running and not Path.cwd().is_relative_to(running):
         raise Conflict(f"the exam in {running} is running", hint=f"{program(call)} exam finish")
     exam, student = Exam.load(running or Path.cwd()), call.flags["student"].strip()
@@ -98,7 +99,7 @@ def start(call: Call) -> None:
         exam_journal.append(
             exam.folder, "start", version=JOURNAL_VERSION, student=student, exam=exam.id
         )
-    attempt = Recorder(exam.folder).attempt
+    attempt = Recorder(exam.folder, call.client.selection).attempt
     if identity(student) not in ("", identity(attempt.student)):
         raise Conflict(
             f"{attempt.student} has started the exam in this directory",
@@ -106,8 +107,8 @@ def start(call: Call) -> None:
         )
     if attempt.of_kind("finish"):
         raise Conflict("the exam is finished", hint=f"{program(call)} exam finish names its file")
-    LabPaths.from_environment().own.prepare()
-    replace_file(exam_journal.marker_file(), os.fsencode(exam.folder))
+    paths.own.prepare()
+    replace_file(exam_journal.marker_file(paths), os.fsencode(exam.folder))
     status(call)
     say(
         call,
@@ -192,13 +193,13 @@ def _build(call: Call, recorder: Recorder, task: ExamTask) -> None:
             path.rename(aside / path.name)
         say(call, f"The earlier files of this task are now in {aside}.")
     folder.mkdir(exist_ok=True)
-    lab = lab_of(f"exam:{task.name}:{token}", recorder.directory)
+    lab = lab_of(f"exam:{task.name}:{token}", recorder.directory, recorder.selection.paths)
     seed = recorder.exam.seed(recorder.attempt.student, task.name)
     app = observation = given = ""
     if task.kinds:
         drill = variant(seed, task.kinds, folder)
         use(lab)
-        with task_lab(lab), closing(Runner(drill, folder)) as runner:
+        with recorder.task_lab(lab), closing(Runner(drill, folder)) as runner:
             runner.ensure_unused()
             runner.build()
         app, observation = drill.values["app"], runner.observation
@@ -288,8 +289,9 @@ def refuse(call: Call) -> None:
 @session.build_lock()
 def finish(call: Call) -> None:
     """Run `exam finish`. It needs no lab, and in the exam's directory it can run again."""
-    is_elsewhere = not exam_journal.running_exam() and exam_journal.read_entries(Path())
-    recorder = Recorder(Path()) if is_elsewhere else _running(call)
+    paths = call.client.selection.paths
+    is_elsewhere = not exam_journal.running_exam(paths) and exam_journal.read_entries(Path())
+    recorder = Recorder(Path(), call.client.selection) if is_elsewhere else _running(call)
     attempt, name = recorder.attempt, recorder.exam.name
     if not attempt.of_kind("finish"):
         _record_all_files(recorder)
@@ -314,8 +316,8 @@ def finish(call: Call) -> None:
             f"cannot write {target}: another file has this name",
             hint=f"rename that file, and run {program(call)} exam finish again",
         )
-    exam_journal.marker_file().unlink(missing_ok=True)
+    exam_journal.marker_file(paths).unlink(missing_ok=True)
     say(call, "The exam is finished. Hand in this file:", f"    {target}")
-    for lab in all_labs():
+    for lab in all_labs(paths):
         if lab.owner.startswith("exam:") and lab.directory == recorder.directory:
             take_down(lab.paths)

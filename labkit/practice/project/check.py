@@ -11,6 +11,7 @@ from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, NotFound, SystemFailure
 from labkit.base.files.trees import check_depth
+from labkit.client.selection import Selection
 from labkit.grading.sandbox.work_directory import WorkFolder
 from labkit.practice.project.findings import Findings, judge
 from labkit.practice.project.milestones import Milestone
@@ -20,7 +21,9 @@ _NOT_COPIED = {".git", ".venv", "venv", ".ipynb_checkpoints"}
 _Notify = Callable[[str], None]
 
 
-def check_project(milestone: Milestone, directory: Path, notify: _Notify) -> Findings:
+def check_project(
+    learner: Selection, milestone: Milestone, directory: Path, notify: _Notify
+) -> Findings:
     """Judge the project in `directory`, and pass each entry of the report to `notify` at once.
 
     Raises LabkitError if the project cannot be read.
@@ -30,7 +33,7 @@ def check_project(milestone: Milestone, directory: Path, notify: _Notify) -> Fin
     findings = check_files(milestone, directory)
     if findings.unmet or findings.exemption:
         return findings
-    return check_behaviour(milestone, directory, notify)
+    return check_behaviour(learner, milestone, directory, notify)
 
 
 def check_files(milestone: Milestone, directory: Path) -> Findings:
@@ -42,7 +45,9 @@ def check_files(milestone: Milestone, directory: Path) -> Findings:
     return findings
 
 
-def check_behaviour(milestone: Milestone, directory: Path, notify: _Notify) -> Findings:
+def check_behaviour(
+    learner: Selection, milestone: Milestone, directory: Path, notify: _Notify
+) -> Findings:
     """Judge every requirement, as a grader does."""
     if sys.platform != "linux":
         return Findings(undecided="a disposable lab needs Linux; use labkit's container image")
@@ -51,7 +56,7 @@ def check_behaviour(milestone: Milestone, directory: Path, notify: _Notify) -> F
     with closing(WorkFolder()) as work:
         folder = work.path / "milestone"
         _copy_project(directory, folder / "project", notify)
-        return judge_copy(milestone, folder, notify)
+        return judge_copy(learner, milestone, folder, notify)
 
 
 def _copy_project(source: Path, target: Path, notify: _Notify) -> None:

@@ -127,10 +127,11 @@ TABLE = Tree(
 def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "labkit") -> int:
     """Run `project …`."""
     tree = replace(TABLE, program=f"{prog} project")
-    if current_name() != OWN:
-        surface.hint(f"The project uses your own lab, not {current_name()}. See: {prog} env own")
-        with selected(None), closing(LabClient(timeout_s=None)) as own:
-            own.wake = ensure_daemon
+    paths = lab.selection.paths
+    if (name := current_name(paths)) != OWN:
+        surface.hint(f"The project uses your own lab, not {name}. See: {prog} env own")
+        with closing(LabClient(lab.selection.in_lab(paths.own), timeout_s=None)) as own:
+            own.wake = partial(ensure_daemon, paths.own)
             return run(words, own, surface, prog)
     return dispatch(tree, words or ["list"], lab, surface, package=__package__, misuse=2)
 
@@ -240,7 +241,8 @@ def check(call: Call) -> int:
             if line.strip() and not line.startswith(EVIDENCE_INDENT):  # the card has the evidence
                 say(call, _wrapped(line))
 
-    card = _card(call, milestone, check_project(milestone, directory, show_progress))
+    findings = check_project(call.client.selection, milestone, directory, show_progress)
+    card = _card(call, milestone, findings)
     if milestone is MILESTONES[-1]:
         card = replace(card, remarks=[*_borrowings(directory), *card.remarks])
     if card.outcome == "met":

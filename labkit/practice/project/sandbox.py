@@ -16,7 +16,7 @@ from pathlib import Path
 from labkit import __version__
 from labkit.base.errors import LabkitError, Unavailable
 from labkit.base.files.stored_file import replace_file
-from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.grading.replay.saved_outputs import output_text
 from labkit.grading.sandbox.factory import open_factory
 from labkit.grading.sandbox.interface import BaseLab, BaseLabFactory
@@ -34,7 +34,7 @@ _BUILD_CACHE_BYTES = 1 << 30
 _NOT_BUILT = (".yaml", ".yml", ".md", ".reference")
 
 
-def judge_copy(milestone: Milestone, folder: Path, notify: _Notify) -> Findings:
+def judge_copy(learner: Selection, milestone: Milestone, folder: Path, notify: _Notify) -> Findings:
     """Judge `folder`/project, in a temporary directory that holds nothing else."""
     exercise = Exercise(
         folder,
@@ -47,9 +47,9 @@ def judge_copy(milestone: Milestone, folder: Path, notify: _Notify) -> Findings:
         limits=LIMITS,
         checks=(),
     )
-    store = project_store(LabPaths.from_environment())
+    store = project_store(learner.paths)
     try:
-        with open_factory(images=store) as factory:
+        with open_factory(learner, images=store) as factory:
             if problems := _prepare(exercise, factory, store / "prepared", notify):
                 return Findings(undecided=problems[0])
             with closing(factory.open(exercise)) as lab:
@@ -73,7 +73,8 @@ def _prepare(exercise: Exercise, factory: BaseLabFactory, mark: Path, notify: _N
     """Fill the store, unless `mark` shows that it has these images, and this work was built."""
     if factory.in_own_kernel:  # its images are on its own disk, and go with that
         return prepare_images(exercise, factory, notify)
-    state = f"{__version__} {own_images_version()} {_fingerprint(exercise.folder / 'project')}"
+    images = own_images_version(factory.user.paths)
+    state = f"{__version__} {images} {_fingerprint(exercise.folder / 'project')}"
     known: list[str] = []
     with suppress(OSError):
         known = mark.read_text("utf-8").split("\n")

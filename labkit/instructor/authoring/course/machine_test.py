@@ -236,7 +236,7 @@ def _run_items(
                 _run_chapter(lesson, notebook, remaining, lab, results)
             else:
                 exercise = Exercise.load(course.exercises[_EXERCISE])
-                results.add(remaining[0], *_grade(exercise, lab.paths, results))
+                results.add(remaining[0], *_grade(exercise, lab.selection, results))
                 del remaining[0]
         # A kernel that dies or hangs raises one of the last two. The next part gets a new kernel.
         except (LabkitError, OSError, RuntimeError) as error:
@@ -302,15 +302,16 @@ def run_steps(walk: ModelAnswers, part: Part) -> tuple[str, list[str]]:
     return PASSED, []
 
 
-def _grade(exercise: Exercise, paths: LabPaths, results: Results) -> tuple[str, list[str]]:
+def _grade(exercise: Exercise, selection: Selection, results: Results) -> tuple[str, list[str]]:
     """Run the grader's self-check, and return its verdict with the details."""
     # The grader copies the images of this lab, which can say what they are.
-    with closing(Client.of_lab(Selection(ensure_daemon(paths)))) as engine:
+    ensure_daemon(selection.paths)
+    with closing(Client.of_lab(selection)) as engine:
         if problems := download_images(exercise.images, engine, _ignore_progress):
             return FAILED, problems
-    results.record_images(paths, exercise.images)
+    results.record_images(selection.paths, exercise.images)
     try:
-        with open_grader(exercise, paths=paths) as grader:
+        with open_grader(exercise, selection) as grader:
             check = run_self_check(grader, jobs=1, count=1, say=_ignore_progress)
     except NoSandbox as error:
         return IMPOSSIBLE, [_describe_error(error)]

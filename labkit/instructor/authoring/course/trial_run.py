@@ -9,8 +9,8 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError
-from labkit.base.lab.paths import LabPaths
 from labkit.client.disposable_lab import DisposableLab
+from labkit.client.selection import Selection
 from labkit.grading.runner import open_grader
 from labkit.instructor.authoring.course.kernel import Kernel
 from labkit.instructor.authoring.course.publish import write_preview
@@ -22,7 +22,7 @@ from labkit.records.course.course_config import BUILTIN, Course, number_of
 
 
 def run_course(
-    paths: LabPaths, course: Course, names: Sequence[str], say: Callable[[str], None]
+    author: Selection, course: Course, names: Sequence[str], say: Callable[[str], None]
 ) -> Iterator[Finding]:
     """Run the chapters and exercises with these names or numbers, or all, in temporary labs."""
     if not find_spec("ipykernel"):
@@ -41,7 +41,7 @@ def run_course(
         for path in selected:
             try:
                 if path.is_dir():
-                    yield from _run_exercise(paths, Exercise.load(path), say)
+                    yield from _run_exercise(author, Exercise.load(path), say)
                 else:
                     yield _run_chapter(path, notebooks, environment)
             except (LabkitError, TimeoutError) as error:
@@ -59,9 +59,9 @@ def _run_chapter(source: Path, notebooks: Path, environment: dict[str, str]) -> 
 
 
 def _run_exercise(
-    paths: LabPaths, exercise: Exercise, say: Callable[[str], None]
+    author: Selection, exercise: Exercise, say: Callable[[str], None]
 ) -> Iterator[Finding]:
-    with open_grader(exercise, paths=paths) as grader:
+    with open_grader(exercise, author) as grader:
         grader.private = (exercise.folder, Path.home())
         for finding in validate_exercise(grader, say):
             yield replace(finding, text=f"exercise {exercise.name}: {finding.text}")

@@ -119,7 +119,7 @@ def validate(call: Call) -> int:
 
 def _validate(call: Call, exercise: Exercise) -> int:
     is_valid = True
-    with open_grader(exercise) as grader:
+    with open_grader(exercise, call.client.selection) as grader:
         grader.private = (exercise.folder, Path.home())
         for finding in validate_exercise(grader, lambda text: call.surface.err(f"{text}\n")):
             is_valid &= finding.is_ok

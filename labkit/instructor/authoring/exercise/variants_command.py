@@ -8,7 +8,6 @@ from pathlib import Path
 
 from labkit.base.errors import Forbidden, InvalidParameter, NotFound
 from labkit.base.files.stored_file import replace_file
-from labkit.base.lab.paths import LabPaths
 from labkit.client import ensure_daemon
 from labkit.commands.grammar.tree import Call
 from labkit.commands.terminal import resume_lesson
@@ -87,7 +86,7 @@ def _start(call: Call, exercise: Exercise, offers: list[Offer], name: str) -> No
         known = ", ".join(name for offer in offers for name in offer.incident.variants)
         raise NotFound(f"{exercise.name} has no variant {name!r}", hint=f"one of: {known}")
     seed = secrets.randbelow(10**6)
-    parent = LabPaths.from_environment().own.home / "drills"
+    parent = call.client.selection.paths.own.home / "drills"
     parent.mkdir(parents=True, exist_ok=True)
     # It is no practice, so it leaves no result for review.
     state: dict[str, object] = {"recorded": True}
