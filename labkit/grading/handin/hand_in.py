@@ -14,6 +14,8 @@ from pathlib import Path
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, SystemFailure, Unavailable
 from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface
@@ -73,37 +75,38 @@ def main(argv: Sequence[str]) -> int:
         hint = "run it in the exercise's directory, or: labkit handin --exercise 07 NOTEBOOK"
         raise InvalidParameter(error.message, hint=hint) from error
     path = Path(operands[0] if operands else f"{folder.name}.ipynb").resolve()
-    live = None
+    live, terminal = None, Selection.from_environment()
     if not flags["json"] and path.is_file():
-        with exercise_lab(directory), suppress(LabkitError):  # packing comes first, and explains
-            live = _check_lab(folder, path)
+        # Packing comes first, and explains an error.
+        with exercise_lab(terminal, directory) as selection, suppress(LabkitError):
+            live = _check_lab(selection, folder, path)
     # The grader takes its images from that lab, whether it runs or not.
     with (
-        exercise_lab(directory, resumes=False),
+        exercise_lab(terminal, directory, resumes=False) as selection,
         original_exercise(folder) as exercise,
         showing_progress(),
     ):
         if not flags["json"]:
             print(f"Packing {path.name}, and grading it in a new lab…", file=sys.stderr)
-        outcome = hand_in(path, exercise)
+        outcome = hand_in(selection, path, exercise)
     if flags["json"]:
         print(json.dumps(asdict(outcome)))
         return 0
-    with exercise_lab(directory):
+    with exercise_lab(terminal, directory) as selection:
         history = ExerciseHistory(None, folder.name, path)
         outcome.warn_unless_current(history.has_run_since_saved())
-        print(outcome.text(live or _check_lab(folder, path), history.compare()[0]))
+        print(outcome.text(live or _check_lab(selection, folder, path), history.compare()[0]))
     return 0
 
 
-def _check_lab(folder: Path, notebook: Path) -> Report:
+def _check_lab(selection: Selection, folder: Path, notebook: Path) -> Report:
     seed = notebook_seed(read_notebook(notebook))
-    report = instant.check(str(edition_folder(folder, notebook)), seed=seed)
-    remember_check(report, only_if_better=True)
+    report = instant.check(str(edition_folder(folder, notebook)), seed=seed, selection=selection)
+    remember_check(report, selection.paths, only_if_better=True)
     return report
 
 
-def hand_in(path: Path, exercise: Exercise) -> HandIn:
+def hand_in(selection: Selection, path: Path, exercise: Exercise) -> HandIn:
     """Write EXERCISE.zip beside the notebook, and grade it if possible. Raises LabkitError.
 
     The file is written twice: before the replay, and afterwards with the score in its receipt.
@@ -117,7 +120,8 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
     history = ExerciseHistory(None, exercise.name, path)
     work.notebook = history.with_restarts(saved)
     has_restarts = work.notebook != saved
-    redacted = RedactedWork(work, supplied_text(exercise, path.parent), history.typed_commands())
+    supplied = supplied_text(exercise, path.parent, selection.paths)
+    redacted = RedactedWork(work, supplied, history.typed_commands())
     work = redacted.keeping()
     target = path.with_name(f"{exercise.name}.zip")
     outcome = _describe_packing(path, target, exercise, work, parse_notebook(saved))
@@ -128,14 +132,14 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
         data, outcome.progress = progress
         outcome.packed.append(PROGRESS_FILE)
         records.append(Attachment(PROGRESS_FILE, data))
-    receipt = _unscored_receipt(path, exercise, outcome.max)
+    receipt = _unscored_receipt(selection.paths, path, exercise, outcome.max)
     outcome.has_hints = bool(receipt.hints)
     # Written before the replay, so that an interrupt at the deadline leaves a file to upload.
     archive = _write(target, work, records, receipt)
     record_mark(path.parent, exercise.name, "handin", None, outcome.max)
     report_progress("preparing a new lab and its images")
     try:
-        result = _grade(archive, exercise)
+        result = _grade(selection, archive, exercise)
     except (LabkitError, OSError) as error:
         outcome.reason = error.message if isinstance(error, LabkitError) else str(error)
         return outcome
@@ -143,7 +147,7 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
         outcome.notes.append("the packed notebook starts the incident again where you did")
 
     def grade(version: Work) -> Result:
-        return _grade(_pack(version, records, receipt), exercise)
+        return _grade(selection, _pack(version, records, receipt), exercise)
 
     target_score = sum(receipt.last_check.values()) or outcome.max
     if (score := visible_score(result)) is not None and score < target_score:
@@ -188,9 +192,9 @@ def _describe_packing(
     return outcome
 
 
-def _unscored_receipt(path: Path, exercise: Exercise, max_score: float) -> Receipt:
-    hints = hint_counts(exercise.name, path.parent)
-    checked = last_check(exercise.name, exercise.judged_by)
+def _unscored_receipt(lab: LabPaths, path: Path, exercise: Exercise, max_score: float) -> Receipt:
+    hints = hint_counts(lab, exercise.name, path.parent)
+    checked = last_check(lab, exercise.name, exercise.judged_by)
     receipt = Receipt(
         None, max_score, last_check=checked, hints=hints, judged_by=exercise.judged_by
     )
@@ -246,12 +250,12 @@ def _collect(path: Path, exercise: Exercise) -> Work:
     return work
 
 
-def _grade(archive: bytes, exercise: Exercise) -> Result:
+def _grade(selection: Selection, archive: bytes, exercise: Exercise) -> Result:
     if os.uname().sysname != "Linux":
         raise Unavailable("the grader's sandbox needs Linux")
     from labkit.grading.handin.rehearsal import grade_archive
 
-    return grade_archive(archive, exercise)[0]
+    return grade_archive(selection, archive, exercise)[0]
 
 
 def _pack(work: Work, records: Sequence[Attachment], receipt: Receipt) -> bytes:

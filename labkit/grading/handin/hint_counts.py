@@ -34,9 +34,15 @@ def hint_counts(paths: LabPaths, exercise: str, directory: Path = Path()) -> dic
 
 
 def count_hint(
-    paths: LabPaths, exercise: str, key: str, number: int = 0, directory: Path = Path()
+    exercise: str,
+    key: str,
+    number: int = 0,
+    directory: Path = Path(),
+    *,
+    paths: LabPaths | None = None,
 ) -> None:
     """Record that the hint with this `number` was read, or without one, a further hint."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     own = _file(paths, exercise, copy_around(directory))
     with suppress(OSError, LabkitError):  # the hint is still shown
         own.parent.mkdir(parents=True, exist_ok=True)

@@ -74,13 +74,13 @@ class Hint:
 
 
 def check(
-    selection: Selection,
     exercise: str | None = None,
     *,
     seed: int | None = None,
     failed_pulls: Sequence[str] = (),
     stage: int | None = None,
     level: int | None = None,
+    selection: Selection | None = None,
 ) -> Report:
     """Evaluate the visible checks of `exercise` against the lab that is running here.
 
@@ -89,12 +89,13 @@ def check(
     While the lab lacks an image of `failed_pulls`, what is not met is not judged.
     While a submission is graded the checks are elsewhere, and the report is empty and says so.
     """
+    selection = selection or Selection.from_environment()  # AMBIENT
     if is_grading():
         if stage is None and (request_check := getattr(_shell(), "request_check", None)):
             request_check()
         return Report(exercise or os.getenv("LABKIT_EXERCISE", ""), (), stage=stage)
     folder = find_edition(exercise)
-    world = local_world(selection, folder.name, seed=seed, folder=folder)
+    world = local_world(folder.name, selection=selection, seed=seed, folder=folder)
     if level is None:
         report = run_checks(folder, world, stage=stage)
     else:
@@ -249,12 +250,17 @@ def run_checks(
 
 
 def local_world(
-    selection: Selection, exercise: str, *, seed: int | None = None, folder: Path | None = None
+    exercise: str,
+    *,
+    seed: int | None = None,
+    folder: Path | None = None,
+    selection: Selection | None = None,
 ) -> World:
     """Return the World of the selected engine and cluster, by default the lab's.
 
     A DOCKER_HOST that points to one of the lab's nodes still counts as this lab.
     """
+    selection = selection or Selection.from_environment()  # AMBIENT
     engine = selected_engine(selection)
     lab_socket = partial(connect_unix, selection.paths.docker_socket)
     docker = BoundedHttpClient(
@@ -282,30 +288,35 @@ def hints_for(selection: Selection, exercise: str | None = None) -> dict[str, tu
 
 def _hints_of(selection: Selection, definition: Check, folder: Path) -> tuple[str, ...]:
     if definition.hints_for:
-        return tuple(definition.hints_for(local_world(selection, folder.name, folder=folder)))
+        return tuple(
+            definition.hints_for(local_world(folder.name, selection=selection, folder=folder))
+        )
     return definition.hints
 
 
 def next_hint(
-    selection: Selection,
     exercise: str | None = None,
     check: str | None = None,
     *,
     stage: int | None = None,
     level: int | None = None,
+    selection: Selection | None = None,
 ) -> Hint | None:
     """Return the next hint, from vague to explicit, or None if there is none.
 
     Without `check` (a title or part of one), it is for the first failing check of the exercise or
     of its `stage` or `level`. The last hint repeats.
     """
+    selection = selection or Selection.from_environment()  # AMBIENT
     if is_grading():
         return None
     folder = find_edition(exercise)
     hints = hints_for(selection, str(folder))
     checks = [each for each in _visible_checks(folder, stage) if level in (None, each.level)]
     if check is None:
-        title = _first_unmet_title(checks, local_world(selection, folder.name, folder=folder))
+        title = _first_unmet_title(
+            checks, local_world(folder.name, selection=selection, folder=folder)
+        )
     else:
         titles = (definition.title for definition in checks if definition.has_hints)
         title = next((name for name in titles if check.lower() in name.lower()), None)
@@ -315,7 +326,7 @@ def next_hint(
     number = min(_given.get(key, 0) + 1, len(hints[title]))
     _given[key] = number
     names = {definition.title: definition.name for definition in _visible_checks(folder)}
-    count_hint(selection.paths, folder.name, names[title], number, _notebook_directory())
+    count_hint(folder.name, names[title], number, _notebook_directory(), paths=selection.paths)
     return Hint(title, hints[title][number - 1], number, len(hints[title]))
 
 

@@ -114,5 +114,5 @@ def _print_progress(text: str) -> None:
 
 def _live_report(selection: Selection, folder: Path, seed: int) -> ReportJson | None:
     """Return the checks' results in the student's own lab, or None if it does not respond."""
-    report = instant.check(selection, str(folder), seed=seed)
+    report = instant.check(str(folder), seed=seed, selection=selection)
     return None if report.undecided else report.to_json()

@@ -78,7 +78,7 @@ class Recorder:
 
     @contextmanager
     def task_lab(self, lab: LessonLab) -> Iterator[Selection]:
-        """Let the student's code reach a task's lab, whatever engine or cluster they normally use."""
+        """Let the student's code reach a task's lab, and not their usual engine or cluster."""
         selection, _ = inherited.for_lesson(self.selection.in_lab(lab.paths), needs_lab=True)
         try:
             yield publish(selection)

@@ -338,7 +338,7 @@ def check(call: Call) -> int:
         from labkit.instructor.authoring.course.trial_run import run_course
 
         for finding in run_course(
-            call.client.selection.paths, course, call.args, lambda text: _say(call, text)
+            call.client.selection, course, call.args, lambda text: _say(call, text)
         ):
             errors += not finding.is_ok
             _say(call, f"{'✔' if finding.is_ok else '✘'} {finding.text}")
