@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 
 from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.grading.runner import Grader
 from labkit.grading.sandbox.lab import LabFactory
 from labkit.grading.sandbox.launcher import Zygote
@@ -151,7 +152,7 @@ def factory() -> Iterator[LabFactory]:
         Zygote() as zygote,
     ):
         os.chmod(images, 0o711)
-        actual_factory = LabFactory(zygote, images=Path(images))
+        actual_factory = LabFactory(zygote, Selection.from_environment(), images=Path(images))
         yield actual_factory
         actual_factory.close()
 

@@ -11,6 +11,7 @@ import nbformat
 import pytest
 from nbclient import NotebookClient
 
+from labkit.base.lab.paths import LabPaths
 from labkit.client import ownership
 from labkit.grading.handin.hint_counts import hint_counts
 from labkit.lessons.copy.learner_copy import copy_course
@@ -287,12 +288,12 @@ def test_hint_counts_stay_in_the_home_until_a_copy_can_take_them(tmp_path, monke
     (copy / ".labkit").mkdir(parents=True)
     (copy / ".labkit-course.json").write_text("{}")
     (copy / ".labkit/local").touch()  # writing below it fails, as on a full disk
-    assert hint_counts("07-volumes", copy) == {"total": 2}
+    assert hint_counts(LabPaths.from_environment(), "07-volumes", copy) == {"total": 2}
     assert shared.exists()
     (copy / ".labkit/local").unlink()
-    assert hint_counts("07-volumes", copy) == {"total": 2}
+    assert hint_counts(LabPaths.from_environment(), "07-volumes", copy) == {"total": 2}
     assert not shared.exists()
-    assert hint_counts("07-volumes", copy) == {"total": 2}
+    assert hint_counts(LabPaths.from_environment(), "07-volumes", copy) == {"total": 2}
 
 
 def test_a_home_and_a_copy_from_before_the_trash_open_whole(tmp_path, monkeypatch):

@@ -10,6 +10,7 @@ import json
 from pathlib import Path
 
 from labkit.base.errors import Conflict, SystemFailure
+from labkit.client.selection import Selection
 from labkit.lessons.checks.checks import Verdict, expect
 from labkit.lessons.checks.state.world import World
 from labkit.load.application import POLL
@@ -74,7 +75,9 @@ def examine(number: int) -> None:
         for entry in judge_here(number):
             print(entry)
     else:
-        findings = check_behaviour(MILESTONES[number - 1], Path("project"), print)
+        findings = check_behaviour(
+            Selection.from_environment(), MILESTONES[number - 1], Path("project"), print
+        )
         findings.record()
         if findings.undecided:
             print(f"Could not judge: {findings.undecided}")

@@ -15,6 +15,7 @@ import pytest
 from nbclient import NotebookClient
 from nbclient.exceptions import CellExecutionError
 
+from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.instructor.authoring.course.kernel import Kernel
 from labkit.jupyter.server.workloads import lesson_workloads
@@ -165,7 +166,7 @@ def test_an_exercise_without_the_begin_line_has_its_own_lab(course, own_lab, tmp
     with closing(open_notebook(path)) as kernel:
         kernel.run("%docker volume create mine", "added")
         assert [lab.name for lab in all_labs()] == ["exercise-07"]
-        assert lesson_workloads(course, path)["name"] == "exercise-07"
+        assert lesson_workloads(LabPaths.from_environment(), course, path)["name"] == "exercise-07"
         assert "lab is empty" in kernel.run("%lab again", "added").text
         assert not kernel.run("%docker volume ls -q", "added").text.strip()
     instructors = shutil.copytree(ROOT / EXERCISE, tmp_path / EXERCISE)
@@ -198,13 +199,13 @@ def test_an_exercise_that_was_begun_in_the_personal_lab_goes_on_there(course, ow
             kernel.run("%docker create --name answer busybox", "added")
     with closing(open_notebook(new)) as kernel:
         assert "given" not in kernel.run("%docker ps -a", "added").text
-    assert lesson_workloads(course, new)["name"] == "exercise-07"
-    assert lesson_workloads(course, path)["name"] == "own"
+    assert lesson_workloads(LabPaths.from_environment(), course, new)["name"] == "exercise-07"
+    assert lesson_workloads(LabPaths.from_environment(), course, path)["name"] == "own"
     with closing(open_notebook(path)) as kernel:
         assert "answer" in kernel.run("%docker ps -a", "added").text
         assert "stays in your own lab" in kernel.run("%lab again", "added").text
         assert "answer" not in kernel.run("%docker ps -a", "added").text
-    assert lesson_workloads(course, path)["name"] == "exercise-07"
+    assert lesson_workloads(LabPaths.from_environment(), course, path)["name"] == "exercise-07"
     assert objects(own_lab) == {"/given", "/answer"}
 
 

@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from labkit.client.selection import Selection
 from labkit.grading.reports.result import Result
 from labkit.grading.runner import Grader
 from labkit.grading.sandbox.lab import LabFactory
@@ -60,7 +61,7 @@ def factory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabFactory]:
         Zygote() as zygote,
     ):
         os.chmod(images, 0o711)
-        actual_factory = LabFactory(zygote, images=Path(images))
+        actual_factory = LabFactory(zygote, Selection.from_environment(), images=Path(images))
         yield actual_factory
         folder = actual_factory._work.path
         actual_factory.close()

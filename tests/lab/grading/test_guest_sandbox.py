@@ -9,6 +9,7 @@ import pytest
 
 from labkit.base.lab.shared_packages import shared_package_directory
 from labkit.base.packages.uml_installation import installed_kernel
+from labkit.client.selection import Selection
 from labkit.grading.runner import Grader
 from labkit.grading.sandbox.factory import open_factory
 from labkit.grading.submissions.attempts import Submission
@@ -25,7 +26,7 @@ def labs(tmp_path_factory):
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("GRADERS_TOKEN", "secret")
         patch.setenv("LABKIT_HOME", str(tmp_path_factory.mktemp("home")))
-        with open_factory("own") as factory:
+        with open_factory(Selection.from_environment(), "own") as factory:
             yield factory
 
 

@@ -13,6 +13,7 @@ import pytest
 
 from labkit.base.errors import Unavailable
 from labkit.base.polling import wait_until
+from labkit.client.selection import Selection
 from labkit.grading.sandbox.lab import LabFactory
 from labkit.grading.sandbox.launcher import Zygote
 from labkit.lessons.checks.exercise import Exercise
@@ -103,7 +104,9 @@ def zygote():
 
 @pytest.fixture(scope="module")
 def labs(zygote, tmp_path_factory):
-    with closing(LabFactory(zygote, images=tmp_path_factory.mktemp("images"))) as factory:
+    with closing(
+        LabFactory(zygote, Selection.from_environment(), images=tmp_path_factory.mktemp("images"))
+    ) as factory:
         yield factory
 
 

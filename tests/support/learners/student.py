@@ -26,6 +26,7 @@ from typing import NamedTuple
 
 from labkit.client.inherited import set_aside
 from labkit.client.lab_selection import find_lab, last_cell, selected
+from labkit.client.selection import Selection
 from labkit.grading.runner import open_grader
 from labkit.grading.self_check import prepare_images, unmet_needs
 from labkit.grading.submissions.discovery import find_submissions
@@ -295,7 +296,7 @@ def attempt(number, seed, log=lambda text: None):
         temporary_lab() as paths,
         tempfile.TemporaryDirectory() as directory,
         chdir(directory),
-        open_grader(exercise) as grader,
+        open_grader(exercise, Selection.from_environment()) as grader,
     ):
         os.chmod(paths.home.parent, 0o711)  # sandboxes run under other IDs
         if unmet := unmet_needs(exercise, grader.factory):

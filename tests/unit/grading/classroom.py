@@ -55,7 +55,7 @@ class Classroom:
         self._capsys = capsys
 
     @contextmanager
-    def open_grader(self, exercise, kernel=""):
+    def open_grader(self, exercise, _user, kernel=""):
         self.labs.in_own_kernel = kernel == "own"
         yield InProcessGrader(exercise, self.labs, exercise.limits)
 

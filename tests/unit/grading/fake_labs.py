@@ -72,7 +72,7 @@ class FakeLabs:
         return self.opened[-1]
 
     @contextmanager
-    def open_grader(self, exercise, _kernel=""):
+    def open_grader(self, exercise, _user, _kernel=""):
         """Stand in for `runner.open_grader`. `graders` has those that are open."""
         self.graders.append(Grader(exercise, self, exercise.limits))
         try:

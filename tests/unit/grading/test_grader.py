@@ -8,6 +8,7 @@ from unittest.mock import MagicMock
 import pytest
 
 from labkit.base.errors import InvalidParameter, Unavailable
+from labkit.client.selection import Selection
 from labkit.grading import runner
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.review_reason import ReasonKind
@@ -344,5 +345,8 @@ def test_a_pause_is_no_reason_for_a_second_run_if_no_command_failed(grader):
 
 def test_no_grader_opens_without_papermill(grader, monkeypatch):
     monkeypatch.setattr("importlib.util.find_spec", lambda _: None)
-    with pytest.raises(InvalidParameter, match="papermill"), open_grader(grader.exercise):
+    with (
+        pytest.raises(InvalidParameter, match="papermill"),
+        open_grader(grader.exercise, Selection.from_environment()),
+    ):
         pass

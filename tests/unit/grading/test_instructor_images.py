@@ -11,6 +11,7 @@ import pytest
 from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import NotFound, Unavailable
 from labkit.base.files.stored_file import lock_file
+from labkit.client.selection import Selection
 from labkit.grading import downloads, self_check
 from labkit.grading.findings import missing_images
 from labkit.host.offline.catalog import Catalog
@@ -62,17 +63,21 @@ class Sandbox:
         self.phases.append("closed")
 
 
+def factory_of(sandbox, store, own):
+    return SimpleNamespace(
+        open=sandbox.open, in_own_kernel=False, taken=store / "taken.json", user=Selection(own)
+    )
+
+
 @pytest.fixture
-def prepare(tmp_path, monkeypatch):
+def prepare(tmp_path, lab_paths, monkeypatch):
     """Prepares images with what the own lab has; gives what was taken and what was said."""
     store: dict[str, str] = {}
 
     def run(image_names, *images):
         monkeypatch.setattr(self_check, "_id_of", lambda _, name: image_names.get(name))
         sandbox = Sandbox(store, image_names)
-        sandbox_factory = SimpleNamespace(
-            open=sandbox.open, in_own_kernel=False, taken=tmp_path / "taken.json"
-        )
+        sandbox_factory = factory_of(sandbox, tmp_path, lab_paths)
         exercise = SimpleNamespace(packages={}, images=images)
         result = self_check.prepare_images(exercise, sandbox_factory, lambda _: None)
         return sandbox.taken, result
@@ -84,7 +89,7 @@ def test_a_pullable_image_is_not_copied(prepare):
     assert prepare({"busybox:latest": "sha256:1"}, "busybox") == ([], [])
 
 
-def test_the_own_labs_image_replaces_a_stand_in(prepare):
+def test_the_lab_pathss_image_replaces_a_stand_in(prepare):
     assert prepare({}, "busybox") == ([], [])
     assert prepare({"busybox:latest": "sha256:official"}, "busybox") == (["busybox:latest"], [])
     assert prepare({"busybox:latest": "sha256:official"}, "busybox") == ([], [])
@@ -108,9 +113,9 @@ def test_a_missing_image_is_named(prepare, monkeypatch):
     )
 
 
-def test_a_second_grader_waits_until_the_store_is_free(tmp_path):
+def test_a_second_grader_waits_until_the_store_is_free(tmp_path, lab_paths):
     sandbox, messages = Sandbox({}, {}), []
-    factory = SimpleNamespace(open=sandbox.open, in_own_kernel=False, taken=tmp_path / "taken.json")
+    factory = factory_of(sandbox, tmp_path, lab_paths)
     with (tmp_path / "preparing.lock").open("a") as first_grader:
         lock_file(first_grader)
 
@@ -126,37 +131,30 @@ def test_a_second_grader_waits_until_the_store_is_free(tmp_path):
     assert messages == [("waiting", {}), ("preparing", {})]
 
 
-@pytest.fixture
-def own_lab(lab_paths, monkeypatch):
-    monkeypatch.setenv("LABKIT_HOME", str(lab_paths.home))
-    monkeypatch.setenv("LABKIT_RUN", str(lab_paths.docker_socket.parent))
-    return lab_paths
-
-
-def fill(sandbox, tmp_path):
-    factory = SimpleNamespace(open=sandbox.open, in_own_kernel=False, taken=tmp_path / "taken.json")
+def fill(sandbox, tmp_path, lab_paths):
+    factory = factory_of(sandbox, tmp_path, lab_paths)
     return self_check.prepare_images(
         SimpleNamespace(packages={}, images=["mine:1"]), factory, lambda _: None
     )
 
 
-def test_a_running_labs_image_is_taken_and_the_store_is_shut_down_cleanly(own_lab, tmp_path):
+def test_a_running_labs_image_is_taken_and_the_store_is_shut_down_cleanly(lab_paths, tmp_path):
     engine, sandbox = FakeLab(), Sandbox({}, {"mine:1": "sha256:2"})
     engine.on("GET", "/images/mine(:|%3A)1/json", {"Id": "sha256:2"})
-    with engine.serving(own_lab.docker_socket):
-        assert fill(sandbox, tmp_path) == []
+    with engine.serving(lab_paths.docker_socket):
+        assert fill(sandbox, tmp_path, lab_paths) == []
     assert (sandbox.taken, sandbox.phases) == (["mine:1"], ["ready", "shut down", "closed"])
 
 
-def test_a_stopped_labs_image_is_read_from_its_disk(own_lab, tmp_path, monkeypatch):
+def test_a_stopped_labs_image_is_read_from_its_disk(lab_paths, tmp_path, monkeypatch):
     def unreachable(*_):
         raise Unavailable("the lab is down")
 
-    own_lab.host_data("default").mkdir(parents=True, exist_ok=True)
+    lab_paths.host_data("default").mkdir(parents=True, exist_ok=True)
     monkeypatch.setattr(self_check, "_STORED_IMAGE", ("echo",))
     sandbox, loaded = Sandbox({}, {}), []
     sandbox.take, sandbox.load = unreachable, lambda archive: not loaded.extend(archive)
-    assert fill(sandbox, tmp_path) == []
+    assert fill(sandbox, tmp_path, lab_paths) == []
     assert loaded == [b"archive mine:1\n"]
     assert sandbox.unpacked == ["mine:1"]
 

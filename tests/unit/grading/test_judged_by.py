@@ -8,7 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from labkit.base.lab.paths import LabPaths
 from labkit.base.version import __version__
+from labkit.client.selection import Selection
 from labkit.grading.handin import instant, rehearsal
 from labkit.grading.handin.hand_in import hand_in
 from labkit.grading.handin.last_check import last_check, remember_check
@@ -71,7 +73,7 @@ def test_check_and_hand_in_record_what_judged_the_work(classroom, monkeypatch):
     monkeypatch.setattr(rehearsal, "open_grader", classroom.open_grader)
     assert instant.check().to_json()["judged_by"] == expected
     with original_exercise(folder) as original:
-        archive = hand_in(folder / NOTEBOOK, original).archive
+        archive = hand_in(Selection.from_environment(), folder / NOTEBOOK, original).archive
     with zipfile.ZipFile(archive) as packed:
         receipt = json.loads(packed.read(f"{tiny.NAME}/{RECEIPT_FILE}"))
         notebook = parse_notebook(packed.read(f"{tiny.NAME}/{NOTEBOOK}"))
@@ -84,8 +86,8 @@ def test_a_check_from_before_a_correction_does_not_go_into_the_receipt(classroom
     Path("../home").mkdir(exist_ok=True)
     report = instant.check()
     remember_check(report)
-    assert last_check(tiny.NAME, report.judged_by)
-    assert last_check(tiny.NAME, JudgedBy(checks="0" * 16)) == {}
+    assert last_check(LabPaths.from_environment(), tiny.NAME, report.judged_by)
+    assert last_check(LabPaths.from_environment(), tiny.NAME, JudgedBy(checks="0" * 16)) == {}
 
 
 @pytest.mark.parametrize(

@@ -41,7 +41,7 @@ def test_the_diagnosis_comes_only_when_asked_for_again(ask):
     assert "Read the logs." in text
     assert titles == ["mine"]
     assert ask("bakery123-api", "mine")[1] == ["bakery123-api", "mine"]
-    assert hint_counts("07-volumes") == {EXPLAIN: 2}
+    assert hint_counts(LabPaths.from_environment(), "07-volumes") == {EXPLAIN: 2}
 
 
 def test_a_fault_that_no_container_shows_gets_no_bare_all_clear(ask):
@@ -55,7 +55,7 @@ def test_a_repaired_incident_is_explained_like_anything_else(ask):
     save_incident(replace(INCIDENT, is_solved=True))
     assert not names_drill("bakery123-api")
     assert ask("bakery123-api") == ("", ["bakery123-api"])
-    assert hint_counts("07-volumes") == {}
+    assert hint_counts(LabPaths.from_environment(), "07-volumes") == {}
 
 
 def test_a_diagnosis_of_any_other_object_counts_too(ask, tmp_path, monkeypatch):
@@ -63,7 +63,7 @@ def test_a_diagnosis_of_any_other_object_counts_too(ask, tmp_path, monkeypatch):
     report = Report("a node", [Section("kube-1", [Finding("it is cordoned", "")])])
     monkeypatch.setattr(explain_command, "_answer", lambda *_: report)
     assert explain_command.explain(["node/kube-1"], BufferSurface(), "%explain") is report
-    assert hint_counts("07-volumes") == {EXPLAIN: 1}
+    assert hint_counts(LabPaths.from_environment(), "07-volumes") == {EXPLAIN: 1}
 
 
 def test_the_count_goes_to_the_exercises_copy_from_any_directory(ask, tmp_path):
@@ -73,4 +73,4 @@ def test_the_count_goes_to_the_exercises_copy_from_any_directory(ask, tmp_path):
     LabPaths.from_environment().prepare()
     open_exercise("07-volumes", exercise)
     ask("bakery123-api")
-    assert hint_counts("07-volumes", exercise) == {EXPLAIN: 1}
+    assert hint_counts(LabPaths.from_environment(), "07-volumes", exercise) == {EXPLAIN: 1}

@@ -77,10 +77,15 @@ def test_the_panel_and_its_terminal_follow_the_tour_into_the_separate_lab(root, 
     monkeypatch.setenv("LABKIT_RUN", f"{os.environ['LABKIT_RUN']}/own")
     tour, separate = root / "tour.ipynb", LabPaths.from_environment().separate
     tour.write_text('{"cells": [], "metadata": {}, "nbformat": 4, "nbformat_minor": 5}')
-    assert lesson_workloads(root, tour)["name"] == "own"
+    assert lesson_workloads(LabPaths.from_environment(), root, tour)["name"] == "own"
     separate.prepare()
     separate.lab_socket.touch()
-    workspace = describe_workspace(root, tour, lesson_workloads(root, tour)["name"])
+    workspace = describe_workspace(
+        LabPaths.from_environment(),
+        root,
+        tour,
+        lesson_workloads(LabPaths.from_environment(), root, tour)["name"],
+    )
     options = new_terminal(root, ["printenv", "LABKIT_RUN"], name=workspace["terminal"])
     environment = os.environ | options["extra_env"]
     shell = subprocess.run(
@@ -96,7 +101,10 @@ def test_a_lab_that_does_not_answer_yet_is_busy(root, monkeypatch):
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(str(paths.lab_socket))
         listener.listen()
-        assert lesson_workloads(root, root / "start.md")["state"] == "busy"
+        assert (
+            lesson_workloads(LabPaths.from_environment(), root, root / "start.md")["state"]
+            == "busy"
+        )
 
 
 def test_an_unpacked_image_is_not_among_a_lessons_files(root):
@@ -104,7 +112,9 @@ def test_an_unpacked_image_is_not_among_a_lessons_files(root):
     for name in ("root1/bin/sh", "root1/etc/passwd", "shop/etc/shop.conf"):
         (directory / name).parent.mkdir(parents=True)
         (directory / name).touch()
-    files = describe_workspace(root, directory / "09.ipynb", "")["files"]
+    files = describe_workspace(LabPaths.from_environment(), root, directory / "09.ipynb", "")[
+        "files"
+    ]
     assert list(files) == ["shop/etc/shop.conf"]
 
 
@@ -197,6 +207,11 @@ def test_a_new_copy_at_the_same_path_shows_its_own_lab(root):
     new = replace(old, paths=old.own.lesson("chapter-05.2"), copy_id="new")
     new.save()
     new.mark_used()
-    assert lesson_workloads(root, root / "notebooks/05-building.ipynb")["name"] == new.name
+    assert (
+        lesson_workloads(LabPaths.from_environment(), root, root / "notebooks/05-building.ipynb")[
+            "name"
+        ]
+        == new.name
+    )
     options = new_terminal(root, ["sh"], cwd=str(root / "notebooks/work-05/app"))
     assert options["extra_env"]["LABKIT_LAB"] == new.name

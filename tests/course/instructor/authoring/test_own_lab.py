@@ -10,6 +10,7 @@ from contextlib import closing
 
 import pytest
 
+from labkit.base.lab.paths import LabPaths
 from labkit.jupyter.server.workloads import lesson_workloads
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.outline.lesson import BLANK
@@ -225,7 +226,10 @@ def test_an_upgrade_in_mid_chapter_leaves_the_personal_lab_as_it_is(unused_lab, 
         output = tab.run(load_lesson("02").parts[1].id)
         assert "Part 2 of" in output
         assert "created in your own lab stays there" in output
-        assert lesson_workloads(tmp_path / "course", path)["name"] == "chapter-02"
+        assert (
+            lesson_workloads(LabPaths.from_environment(), tmp_path / "course", path)["name"]
+            == "chapter-02"
+        )
         tab.add(f"%lab again\n{last_cell}")
         assert objects(unused_lab) == {"/prepared"}
         assert "removed container prepared" in tab.add(f"%lab env own\n{last_cell}")

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.kubeapi.programs import find_program
+from labkit.client.selection import Selection
 from labkit.practice.project.check import check_behaviour, check_files, check_project
 from labkit.practice.project.files import catch_up
 from labkit.practice.project.milestones import MILESTONES
@@ -103,7 +104,7 @@ def test_an_answer_is_judged_and_the_lab_stays_as_it_was(
     files, before = sorted(tmp_path.rglob("*")), inventory(lab)
     lines: list[str] = []
     milestone = MILESTONES[answer.milestone - 1]
-    findings = check_behaviour(milestone, tmp_path, lines.append)
+    findings = check_behaviour(Selection.from_environment(), milestone, tmp_path, lines.append)
     assert all(findings.problems[title] != "" for title in check_files(milestone, tmp_path).unmet)
     print(*lines, sep="\n")
     assert not findings.undecided
@@ -119,7 +120,9 @@ def test_an_application_of_ones_own_is_judged_by_its_behaviour(tmp_path: Path, w
     if not find_program("helm"):
         pytest.skip("helm is not installed")
     work.write(tmp_path)
-    findings = check_project(MILESTONES[work.milestone - 1], tmp_path, print)
+    findings = check_project(
+        Selection.from_environment(), MILESTONES[work.milestone - 1], tmp_path, print
+    )
     assert not findings.undecided
     assert [work.unmet in title for title in findings.unmet] == [True] * bool(work.unmet)
     assert all(work.shows in findings.problems[title] for title in findings.unmet)

@@ -2,6 +2,7 @@
 
 import pytest
 
+from labkit.base.lab.paths import LabPaths
 from labkit.grading.handin.hint_counts import count_hint, hint_counts
 from labkit.records.labs.labs import lab_of
 
@@ -25,9 +26,11 @@ def test_each_copy_has_its_own_counts_also_after_a_rename(copies, tmp_path):
     count_hint(NAME, "total", 2, first)
     count_hint(NAME, "total", 1, first)
     count_hint(NAME, "image", 1, second)
-    assert hint_counts(NAME, first) == {"total": 2}
-    assert hint_counts(NAME, tmp_path) == {}
-    assert hint_counts(NAME, second.parents[1].rename(tmp_path / "renamed")) == {"image": 1}
+    assert hint_counts(LabPaths.from_environment(), NAME, first) == {"total": 2}
+    assert hint_counts(LabPaths.from_environment(), NAME, tmp_path) == {}
+    assert hint_counts(
+        LabPaths.from_environment(), NAME, second.parents[1].rename(tmp_path / "renamed")
+    ) == {"image": 1}
 
 
 @pytest.mark.parametrize("has_labs", [False, True])
@@ -39,7 +42,9 @@ def test_the_counts_of_0_8_0_go_to_the_copy_that_began_first(copies, lab_paths, 
         for directory in copies:
             lab_of("exercise:07", directory)
         count_hint(NAME, "moved", 1, second)
-    assert hint_counts(NAME, first) == {"total": 2}
+    assert hint_counts(LabPaths.from_environment(), NAME, first) == {"total": 2}
     count_hint(NAME, "image", 1, first)
-    assert hint_counts(NAME, first) == {"total": 2, "image": 1}
-    assert hint_counts(NAME, second) == ({"moved": 1} if has_labs else {})
+    assert hint_counts(LabPaths.from_environment(), NAME, first) == {"total": 2, "image": 1}
+    assert hint_counts(LabPaths.from_environment(), NAME, second) == (
+        {"moved": 1} if has_labs else {}
+    )

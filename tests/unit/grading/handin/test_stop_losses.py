@@ -30,13 +30,15 @@ def check(tmp_path, lab_paths, monkeypatch):
     """Return a function that gives the text of Check in a lab with this record of its stop."""
     monkeypatch.setenv("LABKIT_HOME", str(lab_paths.home))
     monkeypatch.setenv("LABKIT_RUN", str(lab_paths.run))
-    for name, value in lab_of("exercise:13", tmp_path).environment().items():
+    lab = lab_of("exercise:13", tmp_path, lab_paths)
+    for name, value in lab.environment().items():
         monkeypatch.setenv(name, value)
     save_incident(IncidentRecord("tunnel", 1, "13", "/", ["shop1a"], "", is_built=True))
 
     def text(*results, level=None, **boot):
         monkeypatch.setattr(stop_losses, "boot_report", lambda _: boot)
-        return repr(stop_losses.with_stop_losses(replace(Report("13", results), level=level)))
+        report = replace(Report("13", results), level=level)
+        return repr(stop_losses.with_stop_losses(report, lab.paths))
 
     return text
 

@@ -14,6 +14,7 @@ import pytest
 
 import labkit
 from labkit.base.errors import SystemFailure, Unavailable
+from labkit.client.selection import Selection
 from labkit.grading.sandbox import cgroups
 from labkit.grading.sandbox import lab as lab_module
 from labkit.grading.sandbox.lab import LabFactory, refuse_without_namespaces
@@ -62,7 +63,9 @@ def factory(tmp_path, monkeypatch, sandbox):
     (tmp_path / "work").mkdir()
     monkeypatch.setattr(cgroups, "_ROOT", tmp_path / "no-cgroups")
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path / "work"))
-    with closing(LabFactory(sandbox, images=tmp_path / "images")) as labs:
+    with closing(
+        LabFactory(sandbox, Selection.from_environment(), images=tmp_path / "images")
+    ) as labs:
         yield labs
     assert list((tmp_path / "work").iterdir()) == []
 
@@ -224,7 +227,9 @@ def test_root_maps_a_range_of_ids_unless_it_is_in_a_user_namespace(
         patch.setattr(os, "geteuid", lambda: 0)
         patch.setattr(os, "chown", lambda *_: None)
         patch.setattr(Path, "read_text", lambda _: f"0 0 {ids}\n")
-        with closing(LabFactory(sandbox, images=tmp_path / "images")) as other:
+        with closing(
+            LabFactory(sandbox, Selection.from_environment(), images=tmp_path / "images")
+        ) as other:
             assert other.has_user_ids == expected
 
 

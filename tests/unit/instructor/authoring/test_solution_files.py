@@ -3,6 +3,7 @@
 import pytest
 
 from labkit.base.errors import InvalidParameter
+from labkit.client.selection import Selection
 from labkit.grading.runner import open_grader
 from labkit.instructor.authoring.exercise.release import release_exercise
 from labkit.instructor.authoring.exercise.solution_files import (
@@ -50,7 +51,7 @@ def test_a_validation_learns_what_the_answers_write_however_they_do_it(tmp_path,
     for name in written:
         (exercise.folder / name).write_text("an earlier answer")
     assert "may have written app/a.txt" in describe_unwatched(exercise)
-    with open_grader(exercise) as grader:
+    with open_grader(exercise, Selection.from_environment()) as grader:
         assert any("would get app/copied" in f.text for f in validate_exercise(grader, print))
     assert (sorted(solution_leftovers(exercise)), describe_unwatched(exercise)) == (written, "")
     with pytest.raises(InvalidParameter, match="app/copied"):

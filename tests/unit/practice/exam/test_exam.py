@@ -10,7 +10,7 @@ from unittest.mock import Mock
 import pytest
 
 from labkit.cli import main
-from labkit.client.diagnosis.practice import is_advice_paused
+from labkit.client.selection import Selection
 from labkit.grading.sandbox.plan import STUDENT_HOME
 from labkit.grading.submissions.discovery import find_submissions
 from labkit.practice.drills.catalog import FAULTS
@@ -19,6 +19,7 @@ from labkit.practice.exam.grader import ExamGrader, with_exam_doubts
 from labkit.practice.exam.recorder import Recorder
 from labkit.practice.exam.replay import Replay, transcript
 from labkit.records import exam_journal
+from labkit.records.help_policy import Help
 
 
 @pytest.fixture
@@ -34,7 +35,7 @@ def start(exam, student, variant="shop1"):
     directory = Path(shutil.copytree("release/exam-1", student)).resolve()
     with chdir(directory):
         assert main(["exam", "start", "--student", student]) == 0
-    recorder = Recorder(directory)
+    recorder = Recorder(directory, Selection.from_environment())
     paths = dict.fromkeys(("exam", "home", "run", "python"), "") | {"exam": str(directory)}
     empty = {"lab": "", "text": "", "given": "", "files": {}, "paths": paths}
     recorder.add(
@@ -63,12 +64,12 @@ def test_only_a_kind_that_is_named_may_need_a_freezer(exam):
 
 def test_help_is_withheld_from_start_to_finish(exam, capfd):
     start(exam, "ada")
-    assert is_advice_paused()
+    assert not Selection.from_environment().help.allows(Help.GENERAL)
     for argv in (["drill", "solution"], ["exam", "solution", "1"], ["handin"]):
         assert main(argv) != 0
         assert "supervised" in capfd.readouterr().err
     assert main(["exam", "finish"]) == 0
-    assert not is_advice_paused()
+    assert Selection.from_environment().help.allows(Help.GENERAL)
     with chdir("ada"):
         assert main(["exam", "finish"]) == 0
         Path("exam-1-ada.zip").write_text("mine")
@@ -84,7 +85,7 @@ def test_a_torn_entry_loses_no_other_and_a_late_file_does_not_count(exam):
         Path("ada", name).write_text("text")
     os.utime("ada/late", (0, recorder.attempt.ends_at + 1))
     recorder.record_files("task-1")
-    work = Recorder(recorder.directory).attempt.work_on("task-1")
+    work = Recorder(recorder.directory, Selection.from_environment()).attempt.work_on("task-1")
     assert transcript(work) == "docker start web\n# early\ntext"
     recorder.add("again", task="task-1")
     assert recorder.attempt.work_on("task-1") == []
@@ -127,8 +128,8 @@ def test_a_content_is_in_the_journal_once(exam):
     recorder = start(exam, "ada")
     for text in ("first" * 1000, "second", "first" * 1000):
         Path("ada/notes").write_text(text)
-        Recorder(recorder.directory).record_files("task-1")
-        work = Recorder(recorder.directory).attempt.work_on("task-1")
+        Recorder(recorder.directory, Selection.from_environment()).record_files("task-1")
+        work = Recorder(recorder.directory, Selection.from_environment()).attempt.work_on("task-1")
         assert transcript(work) == f"# notes\n{text}"
     assert (recorder.directory / exam_journal.JOURNAL).stat().st_size < 10_000
 

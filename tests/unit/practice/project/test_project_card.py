@@ -12,7 +12,7 @@ def test_progress_is_followed_by_one_card_with_the_evidence(tmp_path, monkeypatc
         "It builds", "unmet", observations=["observed: it failed"], hints=["Add FROM."]
     )
 
-    def check_project(_milestone, _directory, notify):
+    def check_project(_learner, _milestone, _directory, notify):
         notify(row.text)
         return Findings({row.title: "it failed"}, rows=[asdict(row)])
 

@@ -10,6 +10,7 @@ import pytest
 
 from labkit import cli
 from labkit.base.errors import InvalidParameter
+from labkit.client.selection import Selection
 from labkit.lessons.checks.state.errors import CannotJudge
 from labkit.lessons.progress.store import milestones_done
 from labkit.practice.project import rollout_checks
@@ -157,7 +158,7 @@ def test_a_wrong_description_is_unmet_with_an_example(project: Path) -> None:
 def test_a_project_that_is_too_large_is_refused(project: Path) -> None:
     os.truncate(project / "app.py", 1 << 30)
     with pytest.raises(InvalidParameter, match="more than 500 MiB"):
-        check_project(MILESTONES[0], project, print)
+        check_project(Selection.from_environment(), MILESTONES[0], project, print)
 
 
 def test_a_machine_without_a_disposable_lab_blames_nobody(
