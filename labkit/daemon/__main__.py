@@ -22,8 +22,9 @@ from labkit.base.bytecode import enable_bytecode_cache
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.lab.lab_state import REFUSAL, REPAIR_LOG
 from labkit.base.lab.paths import LabPaths
-from labkit.base.lab.start_options import inherit_start_options
+from labkit.base.lab.start_options import inherited_start_options
 from labkit.base.linux.privileges import is_administrator
+from labkit.base.variables import ENVIRONMENT, replace_environment
 from labkit.daemon.common import daemonize, sockets
 from labkit.daemon.http.aiohttp_import import import_aiohttp
 from labkit.daemon.uml import kernel_selection, migration_commit
@@ -76,7 +77,9 @@ def _run_daemon(options: Options, paths: LabPaths, report: daemonize.StartupRepo
         )
     paths.prepare()
     if not kernel_selection.inside():
-        options = replace(options, mode=inherit_start_options(paths, options.mode))
+        mode, variables = inherited_start_options(paths, options.mode)
+        options = replace(options, mode=mode)
+        replace_environment({**variables, **ENVIRONMENT})  # they are settings of this process
     enable_bytecode_cache(paths.own.home)
     lock = daemonize.take_lock(paths)
     migration_commit.finish(paths.home)

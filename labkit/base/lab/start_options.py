@@ -35,14 +35,11 @@ def record_start_options(paths: LabPaths, mode: str, settings: Mapping[str, str]
         replace_file(paths.own.run / START_OPTIONS, json.dumps(options))
 
 
-def inherit_start_options(paths: LabPaths, mode: str) -> str:
-    """Complete the environment of a lesson's daemon from the record, and return its mode."""
-    if paths.own == paths:
-        return mode
-    options = _read(paths)
-    for name in options.keys() & _VARIABLES:
-        os.environ.setdefault(name, options[name])
-    return options.get("mode", mode) if mode == "auto" else mode
+def inherited_start_options(paths: LabPaths, mode: str) -> tuple[str, dict[str, str]]:
+    """Return a daemon's mode, and the recorded variables that a lesson's daemon defaults to."""
+    options = {} if paths.own == paths else _read(paths)
+    variables = {name: options[name] for name in options.keys() & _VARIABLES}
+    return options.get("mode", mode) if mode == "auto" else mode, variables
 
 
 def start_option(paths: LabPaths, variable: str) -> str:

@@ -24,7 +24,7 @@ def run_recorded(
     if exam := running_exam(selection.paths):
         from labkit.practice.exam.recorder import run_in_exam
 
-        return run_in_exam(exam, argv, run, selection)
+        return run_in_exam(exam, argv, lambda _: run(), selection)
     owner, directory = history.opened_exercise(selection.paths)
     is_exercise = bool(owner)
     if not is_exercise and (lab := lab_at(selection.paths)) and Actor(lab.owner).chapter:

@@ -104,7 +104,7 @@ for _labkit_name in docker kubectl helm
     end
 end
 set -q LABKIT_IN_PROJECT
-and command labkit project shell | string replace -r ^unset 'set -e' | source
+and command labkit project shell --shell fish | source
 command labkit completion fish | source
 complete -c docker -c kubectl -f -a '(__labkit_next)'
 """,

@@ -10,6 +10,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -183,7 +184,7 @@ def _digest(data: bytes | None, status: os.stat_result) -> str:
 
 
 def run_in_exam(
-    directory: Path, argv: Sequence[str], run: Callable[[], int], selection: Selection
+    directory: Path, argv: Sequence[str], run: Callable[[Selection], int], selection: Selection
 ) -> int:
     """Record `labkit ARGV`, and `run` it in the open task's lab. Raises LabkitError."""
     recorder = Recorder(directory, selection)
@@ -196,7 +197,7 @@ def run_in_exam(
             f"this view does not show the lab of {task}, which is open",
             hint="run the view's cell again, or open its task",
         )
-    with recorder.task_lab(lab):
+    with recorder.task_lab(lab) as in_task:
         environment = used_variables(parsed)
     fields = {"line": line, "environment": environment, "stdin": stream(0), "stdout": stream(1)}
     with recorder.step("command", task, "" if parsed.only_prints else line, **fields) as step:
@@ -205,7 +206,7 @@ def run_in_exam(
             if kind != "password":  # the journal is handed in without a review
                 recorder.add(kind, id=step, **facts)
 
-        return record_run(run, add)
+        return record_run(partial(run, in_task), add)
 
 
 def _ensure_files_are_recorded(recorder: Recorder, task: str, argv: Sequence[str]) -> None:

@@ -14,13 +14,12 @@ from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, Conflict, InvalidParameter, LabkitError, NotFound
 from labkit.base.kubeapi.programs import tools_directory
-from labkit.base.lab.paths import LabPaths
 from labkit.client import LabClient, ensure_daemon, inherited
-from labkit.client.lab_selection import OWN, changes_since, current_name, selected, selection
+from labkit.client.lab_selection import OWN, current_name
 from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.lab.shell import wrappers_without
-from labkit.commands.lab.shell_lab import assignments
+from labkit.commands.lab.shell_lab import entering_lines
 from labkit.commands.terminal import run_for_lab
 from labkit.lessons.checks.card import EVIDENCE_INDENT, Card, Remark, RequirementRow
 from labkit.lessons.copy.learner_copy import refresh_start_page
@@ -49,6 +48,7 @@ if TYPE_CHECKING:
 
 _NOT_JUDGED = 3
 _DIRECTORY = "--dir string | The project's directory; by default the one that you last started"
+_SHELL = '--shell string | Shell syntax to print: sh or fish (default "sh")'
 TABLE = Tree(
     program="project",
     description="Carry an application of your own through the course\n\n"
@@ -61,7 +61,7 @@ TABLE = Tree(
             'Use them with: eval "$(labkit project shell)"',
             "cli:shell",
             (0, 0),
-            flags=_DIRECTORY,
+            flags=f"{_DIRECTORY}\n{_SHELL}",
         ),
         Command(
             "start",
@@ -203,20 +203,17 @@ def add_workflow(call: Call) -> None:
 
 def shell(call: Call) -> None:
     """Run `project shell`. It creates the project if there is none."""
-    directory, paths = _directory(call), LabPaths.from_environment()
+    directory, is_fish = _directory(call), call.flags["shell"] == "fish"
     if not directory.exists():
         files.catch_up(directory, 0)
-    variables = {
-        "DOCKER_HOST": f"unix://{paths.docker_socket}",
-        "KUBECONFIG": str(paths.kubeconfig),
-    }
-    with selected(None):
-        previous = selection()
-        if settings := inherited.set_aside(needs_lab=True):
-            call.surface.hint(inherited.notice(settings))
-        lines = assignments(changes_since(previous) | variables, is_fish=False)
-    lines += [
-        f'export PATH={quote(str(wrappers_without(())))}:"$PATH":{quote(str(tools_directory()))}',
+    selection, settings = inherited.for_lesson(call.client.selection, needs_lab=True)
+    if settings:
+        call.surface.hint(inherited.notice(settings))
+    wrappers = wrappers_without((), selection.paths)
+    lines = [
+        # As in every lesson's shell, a drill or an exam then moves to the practice lab.
+        *entering_lines(selection.without(["DOCKER_HOST"]), is_fish=is_fish),
+        f'export PATH={quote(str(wrappers))}:"$PATH":{quote(str(tools_directory()))}',
         f"cd {quote(str(directory))} && echo {quote(f'Your project is in {directory}')}",
         '# To apply these lines: eval "$(labkit project shell)"',
     ]

@@ -202,6 +202,36 @@ def test_a_lesson_sets_aside_what_startup_files_select(root, shell, used_home):
             terminal.expect_exact(f"<{host} {used_home.variables['KUBECONFIG']}>")
 
 
+@pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
+@pytest.mark.parametrize("is_in_jupyter", [True, False], ids=["JupyterLab", "project shell"])
+def test_an_exam_leaves_the_projects_terminal_for_the_practice_lab(root, shell, is_in_jupyter):
+    if not shutil.which(shell):
+        pytest.skip(f"needs {shell}")
+    (root.parent / ".zshrc").touch()
+    for parent in (".cache", ".local/share"):
+        (root.parent / parent / "fish/generated_completions").mkdir(parents=True)
+    scripts = write_scripts(root.parent, hides_installed=False)
+    environment = os.environ | {"TERM": "dumb", "PATH": f"{scripts}:{os.environ['PATH']}"}
+    argv, first_line = [shell], 'eval "$(labkit project shell)"'
+    if is_in_jupyter:
+        options = new_terminal(root, [shell], name="lesson_project")
+        argv, first_line = options["shell_command"], ""
+        environment |= options["extra_env"]
+    elif shell == "fish":
+        first_line = "labkit project shell --shell fish | source"
+    own = LabPaths.from_environment()
+    show = 'echo "<$LABKIT_HOME $DOCKER_HOST>"'
+    with closing(pexpect.spawn(argv[0], argv[1:], env=environment, cwd=root)) as terminal:
+        terminal.sendline(first_line)
+        terminal.sendline(show)
+        terminal.expect_exact(f"<{own.home} unix://{own.docker_socket}>")
+        # The exam is refused before it would start a cluster.
+        terminal.sendline(f"labkit exam start --minutes 0; {show}")
+        terminal.expect_exact("--minutes must be")
+        practice = own.lesson("practice")
+        terminal.expect_exact(f"<{practice.home} unix://{practice.docker_socket}>")
+
+
 def test_a_new_copy_at_the_same_path_shows_its_own_lab(root):
     old = lab_of("chapter:05", root / "notebooks")
     new = replace(old, paths=old.own.lesson("chapter-05.2"), copy_id="new")
