@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
 from labkit.base.errors import CommandError
 from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.output_file import write_output
@@ -48,8 +50,8 @@ def main(words: Sequence[str]) -> int:
     if {"-h", "--help"} & set(words) and not VIEWS.keys().isdisjoint(words):
         print(view_help(words, "labkit"), end="")
         return 0
-    client = LabClient()
-    client.wake = ensure_daemon
+    client = LabClient(Selection.from_environment())
+    client.wake = partial(ensure_daemon, client.selection.paths)
     package = "labkit.jupyter"
     return dispatch(TABLE, words, client, TerminalSurface(), package=package, misuse=2)
 
@@ -81,7 +83,7 @@ def view(call: Call) -> None:
     if name not in VIEWS:
         raise CommandError(f"no view named '{name}'", hint=f"one of: {', '.join(VIEWS)}")
     name, lab, view_args, note = choose_view(
-        name, view_args, lambda: cast("LabClient", call.client)
+        name, view_args, lambda: cast("LabClient", call.client), call.client.selection
     )
     if note:
         call.surface.out(f"{note}\n")

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 
 from labkit.base.errors import LabkitError
+from labkit.base.lab.paths import LabPaths
 from labkit.client import ensure_daemon
 from labkit.grading.handin.instant import local_world
 from labkit.lessons.checks.state.errors import NotGradableHere
@@ -47,7 +48,7 @@ def testbed(script: str, *, keep: bool = False, needs: Sequence[str] = ()) -> No
     _running.close()
     try:
         if not is_grading():
-            ensure_daemon()
+            ensure_daemon(LabPaths.from_environment())
         with ExitStack() as stack:
             host = stack.enter_context(open_testbed(local_world("build-runtime")))
             host.require(*needs)

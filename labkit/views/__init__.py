@@ -182,7 +182,7 @@ def make_view(name: str, client: LabClient, words: Sequence[str] = ()) -> Any:
     """
     _entry(name, words)
     view = import_module(f"{__name__}.{name}.view").make(client, list(words))
-    view.lab = client
+    view.attach(client)
     return view
 
 

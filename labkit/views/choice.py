@@ -21,6 +21,7 @@ from labkit.client.diagnosis.collect import Facts
 from labkit.client.diagnosis.docker_facts import PROJECT, STACK, SWARM_SERVICE, Container
 from labkit.client.diagnosis.kube_kinds import resource_of
 from labkit.client.node_contexts import node_address
+from labkit.client.selection import Selection
 from labkit.client.targets.selection import (
     DEFAULT_NODE,
     EngineTarget,
@@ -67,7 +68,9 @@ class ViewChoice(NamedTuple):
     note: str = ""
 
 
-def choose_view(name: str, words: Sequence[str], lab: Callable[[], LabClient]) -> ViewChoice:
+def choose_view(
+    name: str, words: Sequence[str], lab: Callable[[], LabClient], selection: Selection
+) -> ViewChoice:
     """Return what to show for `view NAME WORDS`. Raises LabkitError."""
     flags = [word for word in words if word in ("--still", "--dock")]
     args = [word for word in words if word not in flags]
@@ -78,22 +81,27 @@ def choose_view(name: str, words: Sequence[str], lab: Callable[[], LabClient]) -
         del args[at : at + 2]
     is_named = bool(args) and "=" not in args[0] and not args[0].startswith("-")
     is_ours = is_named and (name == "layers" or len(args) == 1)
-    if (is_ours or (name in _PATH_VIEWS and not args)) and _is_lab_selected(name, namespace):
+    may_choose = is_ours or (name in _PATH_VIEWS and not args)
+    if may_choose and _is_lab_selected(name, namespace, selection):
         client = lab()
         with Facts(lab=client) as facts:
             choice = _Chooser(name, facts, client, namespace).choose(args)
         if choice is not None:
             return choice._replace(words=[*choice.words, *flags])
     is_kube_object = is_named and "/" in args[0] and resource_of(args[0].partition("/")[0])
-    if name in _NODE_VIEWS and (namespace or is_kube_object) and (cluster := other_cluster()):
+    if (
+        name in _NODE_VIEWS
+        and (namespace or is_kube_object)
+        and (cluster := other_cluster(selection))
+    ):
         raise cluster.refusal(f"the {name} view of a Kubernetes object", "the lab's nodes")
-    return ViewChoice(name, *view_source(name, words, lab))
+    return ViewChoice(name, *view_source(name, words, lab, selection))
 
 
-def _is_lab_selected(view: str, namespace: str) -> bool:
+def _is_lab_selected(view: str, namespace: str, selection: Selection) -> bool:
     if view in _KUBE_VIEWS or namespace:
-        return other_cluster() is None
-    return bool(selected_engine().node)
+        return other_cluster(selection) is None
+    return bool(selected_engine(selection).node)
 
 
 class _Chooser:
@@ -437,7 +445,9 @@ class _Chooser:
         choice = self._show(view, words, reason)
         if container.node == DEFAULT_NODE:
             return choice
-        engine = EngineTarget(Client(node_address(container.node)), container.node)
+        selection = self._lab.selection
+        address = node_address(container.node, selection.paths)
+        engine = EngineTarget(Client(selection, address), container.node)
         return choice._replace(client=engine_source(engine))
 
     def _workload_of(self, subject: Subject) -> str:

@@ -101,19 +101,21 @@ def draw(image: str, blobs: list[Blob]) -> tuple[str, str]:
 def transfer(said: Any, image: str) -> None:
     """Display which layers of `image` were transferred, given the output of a push or pull."""
     from labkit.client import Client, LabClient
+    from labkit.client.selection import Selection
     from labkit.client.targets.selection import NeedsLab, require_lab_engine
     from labkit.commands.docker.options.reference import parse_image_name
     from labkit.commands.docker.registry.credentials import auth_header
     from labkit.views.common.display import show_static
 
+    selection = Selection.from_environment()
     try:
-        require_lab_engine("the transfer diagram", "the lab's registry client")
+        require_lab_engine("the transfer diagram", "the lab's registry client", selection=selection)
     except NeedsLab as error:
         print(error.message)
         return
     name = parse_image_name(image)
     query = {"of": image, "insecure": False}
-    lab, docker = LabClient(), Client.from_environment()
+    lab, docker = LabClient(selection), Client.selected(selection)
     try:
         headers = auth_header(name.domain)
         manifest = lab.request("GET", "/v1/images/manifest", query=query, headers=headers).json()

@@ -11,6 +11,7 @@ import sys
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
+from labkit.client.selection import Selection
 from labkit.jupyter.magics.definitions import MAGICS, Magic
 from labkit.lessons.cells.execution import EXTENSION_ATTRIBUTE, has_extension
 from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
 
 
 class _Loaded:
-    """The extension's state: the session, created on load, and the notebook, on first use."""
+    """The extension's state: its session, and the stages that it has added."""
 
     def __init__(self, shell: InteractiveShell) -> None:
         from labkit.jupyter.magics.bare_lines import BareLines
@@ -46,15 +47,12 @@ class _Loaded:
         self.update_watcher = UpdateWatcher(shell)
         self.matcher: Any = None
         self._shell = shell
-        self._notebook: NotebookKernel | None = None
 
     def notebook(self) -> NotebookKernel:
-        """Return the notebook that magics act on."""
-        if self._notebook is None:
-            from labkit.jupyter.magics.line import NotebookKernel
+        """Return the notebook for one line, with the selection at its start."""
+        from labkit.jupyter.magics.line import NotebookKernel
 
-            self._notebook = NotebookKernel(self._shell, self.session)
-        return self._notebook
+        return NotebookKernel(self._shell, self.session, Selection.from_environment())
 
     def poll(
         self, command: str, pattern: re.Pattern[str], count: int | None, timeout_s: float
@@ -70,11 +68,11 @@ class _Loaded:
 
         return run_command(self.notebook(), command)
 
-    def fetch_images(self, names: list[str]) -> None:
+    def fetch_images(self, names: list[str], selection: Selection) -> None:
         """Fetch the images of a part at their locked versions."""
         from labkit.jupyter.magics.course_images import fetch_images
 
-        self.session.missing_images = fetch_images(names)
+        self.session.missing_images = fetch_images(names, selection)
 
     def prefetch_images(self, names: list[str], directory: Path) -> None:
         """Start to cache a later part's images, for the course that has this directory."""
@@ -82,11 +80,11 @@ class _Loaded:
 
         start_prefetch(names, directory)
 
-    def require_names(self, number: str, names: Mapping[str, Any]) -> None:
+    def require_names(self, number: str, names: Mapping[str, Any], selection: Selection) -> None:
         """Free the names that a chapter needs. Raises Conflict if the learner uses one."""
         from labkit.jupyter.magics.chapter import require_names
 
-        require_names(number, names)
+        require_names(number, names, selection)
 
     @property
     def output_type(self) -> Callable[[str], Any]:
@@ -137,7 +135,7 @@ def load_ipython_extension(ipython: InteractiveShell) -> None:
     # A lesson that is about to get a lab of its own must not start the learner's.
     may_change_lab = is_unattended(ipython) or loaded.exercise_setup.asks_for_lab()
     if os.getenv("LABKIT_START") != "on-demand" and not may_change_lab:
-        loaded.session.start_in_background()
+        loaded.session.start_in_background(CellRun.of(ipython).selection.paths)
     from labkit.base.version import __version__
 
     names = "%docker, %swarm, %kubectl, %compose, %host, %lab, %explain"
@@ -159,7 +157,7 @@ def unload_ipython_extension(ipython: InteractiveShell) -> None:
     loaded.exam_cells.finish_cell(cell)
     loaded.shell_escapes.uninstall()
     loaded.update_watcher.uninstall()
-    loaded.kernel_lab.end_visit()
+    loaded.kernel_lab.end_visit(CellRun.of(ipython).selection)
     loaded.exercise_setup.uninstall()
     if loaded.session.has_jobs:
         loaded.session.jobs.stop_all()
@@ -183,7 +181,7 @@ class CellAdvice(Stage):
             from labkit.jupyter.magics.surface import NotebookSurface
 
             if advice := advise_on_cell(cell.source, cell.error):
-                NotebookSurface().hint(advice)
+                NotebookSurface(cell.selection).hint(advice)
 
 
 def documented() -> list[Callable[..., Any]]:

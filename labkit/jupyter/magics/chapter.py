@@ -6,6 +6,7 @@ import contextlib
 import os
 import sys
 from collections.abc import Mapping
+from dataclasses import replace
 from html import escape
 from typing import Any
 
@@ -13,21 +14,20 @@ from labkit.base.errors import Conflict, InvalidParameter, LabkitError, Unsuppor
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
 from labkit.client import ownership
-from labkit.client.inherited import chosen_environment
-from labkit.client.ownership.actor import CHAPTER_VARIABLE, OWNER_VARIABLE
+from labkit.client.inherited import for_lesson
+from labkit.client.selection import TARGET_VARIABLES, Selection
 from labkit.jupyter.magics.line import NotebookKernel
 from labkit.jupyter.magics.session import CHAPTER_LABEL
 from labkit.jupyter.magics.surface import NotebookSurface
+from labkit.lessons.cells.kernel_selection import publish, return_to, switch_owner
 from labkit.lessons.tutor.journal import ChapterJournal, journal_path
-from labkit.records.labs.labs import current_lab
+from labkit.records.labs.labs import lab_at
 from labkit.views.common.output import show
 from labkit.views.common.style import as_code, note_html
 
 _IMAGES = {"stand-in": "stand-ins made on this machine", "registry": "from the registry"}
-_LEFT_VARIABLE = "LABKIT_CHAPTER_LEFT"
-_TARGET_VARIABLES = ("LABKIT_HOME", "LABKIT_RUN", "DOCKER_HOST", "DOCKER_CONTEXT", "KUBECONFIG")
-_before_separation: dict[str, str | None] = {}
-"""The settings that `%lab separate` has replaced."""
+_BEFORE_SEPARATION = "_labkit_before_separation"
+"""The shell's attribute with the selection that `%lab separate` has replaced."""
 
 
 def _owner(number: str) -> str:
@@ -42,17 +42,18 @@ def enter(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) 
     if len(words) != 1 or not words[0].isdecimal():
         raise InvalidParameter("%lab chapter needs a number", hint="%lab chapter 01")
     number = words[0].zfill(2)
-    os.environ[CHAPTER_VARIABLE] = number
-    ownership.act_for(_owner(number), actor.step if (actor := ownership.current()) else None)
-    engine = selected_engine()
+    actor, selection = notebook.selection.actor, replace(notebook.selection, chapter=number)
+    selection = selection.acting_for(_owner(number), actor.step if actor else None)
+    notebook.selection = switch_owner(selection)
+    engine = selected_engine(selection)
     details = ""
     if engine.node:
         try:
-            status = notebook.session.lab().json("GET", "/v1/status")
+            status = notebook.lab().json("GET", "/v1/status")
             # No request shows that a container will use the internet, so later chapters wait.
             if status.get("kernel") == "own" and status.get("obstacle") and int(number) > 1:
                 wait_for_modules()
-                status = notebook.session.lab().json("GET", "/v1/status")
+                status = notebook.lab().json("GET", "/v1/status")
         except LabkitError as error:
             surface.err(f"chapter {number}: the lab does not answer: {error.message}\n")
             surface.hint(error.hint or "%lab doctor")
@@ -74,7 +75,7 @@ def enter(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) 
         details = f"<details><summary>Technical details</summary>{summary}</details>"
     else:
         lines = [f"Chapter {number} runs on {engine.description}. {_other_engines_note(number)}"]
-    if (lab := current_lab()) is None:
+    if (lab := lab_at(selection.paths)) is None:
         lines += _left_sentences(notebook, number)
     elif not lab.is_temporary and _has_objects(number, lab.own):
         lines.append(
@@ -120,12 +121,13 @@ def leftovers(notebook: NotebookKernel, number: str | None) -> dict[str, list[di
     from labkit.client import is_daemon_running
     from labkit.client.targets.selection import selected_engine
 
-    client = notebook.session.docker()
+    client = notebook.docker()
     label = CHAPTER_LABEL if number is None else f"{CHAPTER_LABEL}={number}"
     query = {"all": True, "filters": {"label": [label]}}
     by_kind = {"containers": client.request("GET", "/containers/json", query=query).json() or []}
-    has_lab = selected_engine().node or is_daemon_running(LabPaths.from_environment())
-    boxes = notebook.session.lab().json("GET", "/v1/boxes") or [] if has_lab else []
+    selection = notebook.selection
+    has_lab = selected_engine(selection).node or is_daemon_running(selection.paths)
+    boxes = notebook.lab().json("GET", "/v1/boxes") or [] if has_lab else []
     by_kind["boxes"] = [box for box in boxes if _has_label(box.get("labels"), number)]
     for kind, path, unwrap in (("volumes", "/volumes", True), ("networks", "/networks", False)):
         with contextlib.suppress(Unsupported, LabkitError):
@@ -160,10 +162,12 @@ def _left_sentences(notebook: NotebookKernel, number: str) -> list[str]:
     """Describe the objects left from this chapter's earlier run and from other chapters."""
     from labkit.client.ownership import record, removal
 
-    sentences, recorded = [], set()
-    for owner in sorted(record.owners(), key=lambda owner: owner != _owner(number)):
-        recorded |= {entry.id for entry in record.entries(owner)}
-        if (chapter := ownership.Actor(owner).chapter) and (left := removal.existing(owner)):
+    sentences, recorded, paths = [], set(), notebook.selection.paths
+    for owner in sorted(record.owners(paths), key=lambda owner: owner != _owner(number)):
+        recorded |= {entry.id for entry in record.entries(owner, paths)}
+        if (chapter := ownership.Actor(owner).chapter) and (
+            left := removal.existing(owner, notebook.selection)
+        ):
             origin = "an earlier run" if chapter == number else f"chapter {chapter}"
             names = for_terminal(removal.describe(left))
             sentences.append(f"left from {origin}: {names} (`%lab leave {chapter}` removes it)")
@@ -189,24 +193,30 @@ def _unrecorded(notebook: NotebookKernel, number: str, recorded: set[str]) -> li
     return [f"kept {names}: labeled with chapter {number}, but not recorded as its own"]
 
 
-def require_names(number: str, names: Mapping[str, Any] | None, kind: str = "chapter") -> None:
+def require_names(
+    number: str, names: Mapping[str, Any] | None, selection: Selection, kind: str = "chapter"
+) -> None:
     """Free the names that a chapter or an exercise needs, by removing other chapters' objects.
 
     Raises Conflict, and changes nothing of the learner's, if their objects hold such a name. Those
     of another exercise count as theirs, because they hold its answers.
     """
     owner = f"{kind}:{number}"
-    holders = ownership.conflicts(owner, names or {})
+    holders = ownership.conflicts(owner, names or {}, selection)
     if holders and all(holder and ownership.Actor(holder).chapter for holder in holders.values()):
         for other in sorted(set(filter(None, holders.values()))):
-            ownership.remove(other, only=lambda entry: entry.kind not in ("file", "directory"))
+            ownership.remove(
+                other,
+                only=lambda entry: entry.kind not in ("file", "directory"),
+                selection=selection,
+            )
             with contextlib.suppress(OSError):
-                ChapterJournal(is_building=True).write(journal_path(other))
+                ChapterJournal(is_building=True).write(journal_path(other, selection.paths))
             print(
                 f"The objects of {ownership.Actor(other).title} were removed, because {kind} "
                 f"{number} needs their names. To continue there, run its part's first cell again."
             )
-        holders = dict.fromkeys(ownership.conflicts(owner, names or {}))
+        holders = dict.fromkeys(ownership.conflicts(owner, names or {}, selection))
     taken = {
         subject: f"{subject} (from {ownership.Actor(holder).title})" if holder else subject
         for subject, holder in holders.items()
@@ -215,7 +225,7 @@ def require_names(number: str, names: Mapping[str, Any] | None, kind: str = "cha
     if taken:
         from labkit.client.ownership.names import removal_commands
 
-        commands = "".join(f"\n       {command}" for command in removal_commands(taken))
+        commands = "".join(f"\n       {command}" for command in removal_commands(taken, selection))
         raise Conflict(
             f"{kind} {number} cannot start, because it would have to replace or change what is "
             f"yours: {', '.join(taken.values())}. Nothing of yours was changed.",
@@ -232,30 +242,20 @@ def separate(notebook: NotebookKernel, words: list[str], surface: NotebookSurfac
             f"%lab separate: unknown argument {words[0]}", hint="%lab separate off"
         )
     if words:
-        _end_separation(surface)
+        _end_separation(notebook, surface)
         return 0
-    if lab := current_lab():
-        for name in ("DOCKER_HOST", "KUBECONFIG"):
-            os.environ.pop(name, None)
-        os.environ["DOCKER_CONTEXT"] = "default"
+    selection = notebook.selection
+    if lab := lab_at(selection.paths):
+        notebook.selection = publish(_confined(selection))
         surface.out(f"This notebook uses its own lab, {lab.name}, and no other engine.\n")
         return 0
-    if not _before_separation:
-        paths = LabPaths.from_environment()
-        second = paths.separate
-        second.prepare()
-        (paths.home / "answers").mkdir(parents=True, exist_ok=True)
-        with contextlib.suppress(FileExistsError):  # progress belongs to the learner, not a lab
-            (second.home / "answers").symlink_to(paths.home / "answers")
-        chosen = chosen_environment()
-        for name in _TARGET_VARIABLES:
-            _before_separation[name] = chosen.get(name)
-            os.environ.pop(name, None)
-        os.environ.update(
-            LABKIT_HOME=str(second.home), LABKIT_RUN=str(second.run), DOCKER_CONTEXT="default"
-        )
-    os.environ.pop(CHAPTER_VARIABLE, None)
-    home = notebook.session.ensure().home
+    if not hasattr(notebook.shell, _BEFORE_SEPARATION):
+        second = _prepare_second_lab(selection.paths)
+        setattr(notebook.shell, _BEFORE_SEPARATION, selection)
+        selection = _confined(selection.in_lab(second))
+    notebook.selection = publish(replace(selection, chapter=""))
+    notebook.ensure_lab()
+    home = selection.paths.home
     surface.out(
         f"This notebook now uses a separate lab in {home}, until %lab leave or "
         "%lab separate off. Your progress is shared. If a cell was refused, run it again.\n"
@@ -263,16 +263,31 @@ def separate(notebook: NotebookKernel, words: list[str], surface: NotebookSurfac
     return 0
 
 
-def _end_separation(surface: NotebookSurface) -> None:
-    if not _before_separation:
+def _prepare_second_lab(paths: LabPaths) -> LabPaths:
+    second = paths.separate
+    second.prepare()
+    (paths.home / "answers").mkdir(parents=True, exist_ok=True)
+    with contextlib.suppress(FileExistsError):  # progress belongs to the learner, not a lab
+        (second.home / "answers").symlink_to(paths.home / "answers")
+    return second
+
+
+def _confined(selection: Selection) -> Selection:
+    """Return a selection that leads every client to its lab, and to no other engine or cluster."""
+    lesson, _ = for_lesson(selection.without(TARGET_VARIABLES), needs_lab=True)
+    # It holds also if a chapter begins later, and is set to inherit Docker's current context.
+    return lesson.with_variables({"DOCKER_CONTEXT": "default"})
+
+
+def _end_separation(notebook: NotebookKernel, surface: NotebookSurface) -> None:
+    earlier: Selection | None = getattr(notebook.shell, _BEFORE_SEPARATION, None)
+    if earlier is None:
         return
     from labkit.client.shutdown import take_down
 
-    take_down(LabPaths.from_environment())
-    for name in _TARGET_VARIABLES:
-        os.environ.pop(name, None)
-        if (value := _before_separation.pop(name)) is not None:
-            os.environ[name] = value
+    take_down(earlier.paths.separate)
+    delattr(notebook.shell, _BEFORE_SEPARATION)
+    notebook.selection = return_to(earlier, notebook.selection)
     surface.out("The separate lab has stopped, and this notebook uses your own lab again.\n")
 
 
@@ -284,21 +299,20 @@ def leave(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) 
     from labkit.client.ownership import record, removal
 
     if words[:1] == ["exercise"]:
-        return _leave_exercise(words[1:], surface)
-    number = words[0].zfill(2) if words else os.getenv(CHAPTER_VARIABLE)
-    number = number or os.getenv(_LEFT_VARIABLE)  # the last cell, run twice
+        return _leave_exercise(notebook, words[1:], surface)
+    selection, paths = notebook.selection, notebook.selection.paths
+    number = words[0].zfill(2) if words else selection.chapter or notebook.session.left_chapter
     if not number:
         raise InvalidParameter("no chapter was begun here", hint="%lab leave 01")
     views = sys.modules.get("labkit.views.common.base")
-    if views is not None and record.entries(_owner(number)):
+    if views is not None and record.entries(_owner(number), paths):
         views.end_views(f"chapter {number} was left, this is how it stood at the end")
-    result = ownership.remove(_owner(number))
-    journal_path(_owner(number)).unlink(missing_ok=True)
-    _forget_removed_node()
+    result = ownership.remove(_owner(number), selection=selection)
+    journal_path(_owner(number), paths).unlink(missing_ok=True)
     if not words:
-        os.environ[_LEFT_VARIABLE] = number
-        os.environ.pop(CHAPTER_VARIABLE, None)
-        os.environ.pop(OWNER_VARIABLE, None)
+        notebook.session.left_chapter = number
+        selection = replace(selection, chapter="", owner=None)
+    notebook.selection = publish(_without_removed_node(selection))
     removed = removal.describe(result.removed)
     surface.out(
         for_terminal(
@@ -306,42 +320,43 @@ def leave(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) 
         )
         + "\n"
     )
-    recorded = {entry.id for owner in record.owners() for entry in record.entries(owner)}
+    recorded = {
+        entry.id for owner in record.owners(paths) for entry in record.entries(owner, paths)
+    }
     for sentence in (*result.kept, *_unrecorded(notebook, number, recorded)):
         surface.out(f"{for_terminal(sentence)}\n")
     for sentence in result.failed:
         surface.err(f"{for_terminal(sentence)}\n")
     if not result.kept and not result.failed:
-        _end_separation(surface)
+        _end_separation(notebook, surface)
     return 1 if result.failed else 0
 
 
-def _leave_exercise(words: list[str], surface: NotebookSurface) -> int:
+def _leave_exercise(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.client.ownership import removal
 
     if len(words) != 1:
         raise InvalidParameter("%lab leave exercise needs a number", hint="%lab leave exercise 07")
     number = words[0].zfill(2)
-    result = ownership.remove(f"exercise:{number}")
-    _forget_removed_node()
+    result = ownership.remove(f"exercise:{number}", selection=notebook.selection)
+    notebook.selection = publish(_without_removed_node(notebook.selection))
     removed = removal.describe(result.removed)
     summary = f"exercise {number}: " + (f"removed {removed}" if removed else "nothing to remove")
     for sentence in (summary, *result.kept, *result.failed):
         surface.out(f"{for_terminal(sentence)}\n")
     if not result.failed:  # the answers are always kept, and stay in that lab's directory
-        _end_separation(surface)
+        _end_separation(notebook, surface)
     return 1 if result.failed else 0
 
 
-def _forget_removed_node() -> None:
-    """Return to the lab host if DOCKER_HOST or DOCKER_CONTEXT names a node that is gone."""
-    from labkit.client.endpoint import read_contexts
+def _without_removed_node(selection: Selection) -> Selection:
+    """Return a selection whose DOCKER_HOST and DOCKER_CONTEXT name no node that is gone."""
     from labkit.client.node_contexts import node_contexts
 
-    if os.getenv("DOCKER_CONTEXT") not in ("default", *node_contexts(), *read_contexts()):
-        os.environ.pop("DOCKER_CONTEXT", None)
-    socket = os.getenv("DOCKER_HOST", "").removeprefix("unix://")
-    if socket.startswith(f"{LabPaths.from_environment().run}/nodes/") and not os.path.exists(
-        socket
-    ):
-        del os.environ["DOCKER_HOST"]
+    engine, paths = selection.engine, selection.paths
+    if engine.context not in ("default", *node_contexts(paths), *engine.read_contexts()):
+        selection = selection.without(["DOCKER_CONTEXT"])
+    socket = engine.host.removeprefix("unix://")
+    if socket.startswith(f"{paths.run}/nodes/") and not os.path.exists(socket):
+        selection = selection.without(["DOCKER_HOST"])
+    return selection

@@ -50,13 +50,12 @@ def candidates(
 
 
 def _kubectl(notebook: NotebookKernel, words: list[str], current: str) -> list[tuple[str, str]]:
-    from labkit.base.lab.paths import LabPaths
     from labkit.commands.kubectl.completion import complete
 
-    paths, clusters = LabPaths.from_environment(), notebook.session.clusters
+    selection, clusters = notebook.selection, notebook.session.clusters
     return [
         (completion.text, completion.kind)
-        for completion in complete(words, current, paths=paths, known=clusters)
+        for completion in complete(words, current, selection=selection, known=clusters)
     ]
 
 
@@ -105,7 +104,7 @@ def _docker(notebook: NotebookKernel, words: list[str], current: str) -> list[tu
     try:
         if words[:1] == ["compose"]:
             return _compose(notebook, words[1:], current)
-        completions = complete(words, current, client=notebook.session.docker())
+        completions = complete(words, current, client=notebook.docker())
     except (LabkitError, OSError, ValueError):
         return []
     return [(completion.text, completion.kind) for completion in completions]
@@ -116,7 +115,7 @@ def _compose(notebook: NotebookKernel, words: list[str], current: str) -> list[t
 
     from labkit.commands.compose import complete
 
-    completions = complete(words, current, client=notebook.session.docker(), cwd=Path.cwd())
+    completions = complete(words, current, client=notebook.docker(), cwd=Path.cwd())
     return [(completion.text, completion.kind) for completion in completions]
 
 

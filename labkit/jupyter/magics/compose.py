@@ -25,7 +25,7 @@ def run_compose(notebook: NotebookKernel, text: str, cell: str | None, *, keep: 
 
     def work(surface: NotebookSurface) -> int:
         line = notebook.parse(text)
-        client = notebook.session.docker()  # report a daemon startup failure here
+        client = notebook.docker()  # report a daemon startup failure here
         words = list(line.words) if cell is None else with_cell(line.words)
         if line.background or line.tail:
             if cell is not None:

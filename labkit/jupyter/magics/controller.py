@@ -103,7 +103,6 @@ def control(notebook: NotebookKernel, words: list[str], surface: NotebookSurface
         control_file(notebook, words[0], surface)
         return 0
     name, _ = _function(notebook, words, "control")
-    from labkit.base.lab.paths import LabPaths
     from labkit.client.kube import KubeClient
     from labkit.client.kubeconfig import read_context
     from labkit.client.targets.selection import other_cluster
@@ -111,8 +110,8 @@ def control(notebook: NotebookKernel, words: list[str], surface: NotebookSurface
     from labkit.jupyter.magics.kubectl import ensure_cluster
 
     ensure_cluster(notebook)
-    context = read_context(LabPaths.from_environment())
-    if cluster := other_cluster():
+    context = read_context(notebook.selection)
+    if cluster := other_cluster(notebook.selection):
         surface.out(f"Using {cluster.description}.\n")
 
     def newest(*arguments: Any) -> Any:
@@ -122,7 +121,7 @@ def control(notebook: NotebookKernel, words: list[str], surface: NotebookSurface
 
     if session.controller is not None:
         session.controller.close()
-    session.controller = Running(lambda: KubeClient(context), newest)
+    session.controller = Running(lambda: KubeClient(context, selection=notebook.selection), newest)
     surface.out(
         f"{name} now controls the cluster's PodSets (kubectl get podsets). Show its log with %lab "
         "control; stop it with %lab control stop\n"

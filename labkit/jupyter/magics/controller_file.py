@@ -41,7 +41,7 @@ def judge_file(
     if stage is not None and is_grading():
         surface.out(f"The grader plays stage {stage} once, at %check.\n")
         return
-    notebook.session.ensure()
+    notebook.ensure_lab()
     if stage is None:
         result = judge_controller(local_world(""), files[0], waits=waits)
     else:

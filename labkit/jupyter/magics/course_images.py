@@ -13,7 +13,8 @@ from labkit.base.errors import LabkitError
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.cell_phase import Phase, phase
 from labkit.base.output.sanitize import for_terminal
-from labkit.client import Client, LabClient, ensure_daemon, ownership
+from labkit.client import Client, LabClient, ensure_daemon
+from labkit.client.selection import Selection
 from labkit.commands.lab.locked_images import fetch_image, fetch_packages
 from labkit.commands.surface import BufferSurface, Surface
 from labkit.jupyter.magics.layers import LayerBars, folded_html
@@ -39,7 +40,7 @@ class _FetchLog(BufferSurface):
         self._phase.detail = self._bars.amount
 
 
-def fetch_images(names: Iterable[str]) -> list[str]:
+def fetch_images(names: Iterable[str], selection: Selection) -> list[str]:
     """Fetch the images that the selected engine lacks, and return those that failed.
 
     Raises LabkitError if the lab's download fails, because the next cell would get a stand-in.
@@ -48,21 +49,22 @@ def fetch_images(names: Iterable[str]) -> list[str]:
     names = list(dict.fromkeys(names))
     failed, logs = [], {}
     # No chapter owns them, so that no cleanup makes the next chapter download them again.
-    with ownership.acting_for(None), closing(Client.from_environment()) as engine:
+    selection = selection.acting_for(None)
+    with closing(Client.selected(selection)) as engine:
         for position, name in enumerate(names, 1):
             count = f" ({position} of {len(names)})" if len(names) > 1 else ""
             with (
                 phase(f"Fetching the image {name}{count}") as fetching,
-                closing(NotebookSurface()) as surface,
+                closing(NotebookSurface(selection)) as surface,
             ):
                 log = _FetchLog(fetching)
                 try:
                     if engine.lab_node:
-                        fetch_into_lab(ensure_daemon(), name, log)
+                        fetch_into_lab(selection, name, log)
                     else:
                         fetch_image(engine, name, log)
                 except LabkitError as error:
-                    if engine.lab_node and not _is_offline(ensure_daemon()):
+                    if engine.lab_node and not _is_offline(ensure_daemon(selection.paths)):
                         raise
                     surface.err(f"The image {name} was not fetched: {error.message}\n")
                     if error.hint:
@@ -85,10 +87,10 @@ def _show_folded(logs: Mapping[str, str]) -> None:
         show(text, folded_html(f"Fetched the {noun} {', '.join(logs)}", details))
 
 
-def fetch_into_lab(paths: LabPaths, name: str, surface: Surface) -> None:
+def fetch_into_lab(selection: Selection, name: str, surface: Surface) -> None:
     """Fetch an image on the lab host, from which every node takes it."""
-    lock = read_lock(course_lock())
-    with closing(Client(f"unix://{paths.docker_socket}")) as lab_host:
+    paths, lock = ensure_daemon(selection.paths), read_lock(course_lock())
+    with closing(Client.of_lab(selection)) as lab_host:
         fetch_image(lab_host, name, surface, lock)
         image = find_locked(lock, name)
         if image and image.install and not _is_offline(paths):
@@ -114,5 +116,5 @@ def _fetch_packages_once(
 
 
 def _is_offline(paths: LabPaths) -> bool:
-    with closing(LabClient(f"unix://{paths.lab_socket}")) as lab:
+    with closing(LabClient(Selection(paths))) as lab:
         return bool(lab.json("GET", "/v1/status")["images"]["source"] == "stand-in")

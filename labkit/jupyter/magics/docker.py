@@ -38,7 +38,7 @@ def run_docker(
                 return _manage_swarm(notebook, line, surface)
             notebook.words = tuple(docker_arguments(line.words, text, surface, "%swarm"))
             line = replace(line, words=notebook.words)
-        client = notebook.session.docker()  # report a daemon startup failure here, not in a panel
+        client = notebook.docker()  # report a daemon startup failure here, not in a panel
         if stdin is None and _session_keys(line.words, client):
             from labkit.jupyter.magics.one_shot import fit_to_cell
 
@@ -52,7 +52,7 @@ def run_docker(
         if keys and stdin is None and not keep:
             from labkit.jupyter.magics.terminal import open_terminal
 
-            return open_terminal(line.words, keys, surface)
+            return open_terminal(line.words, keys, surface, notebook.selection)
         code = docker_main(line.words, client, surface)
         show_remark(line.words, code, surface, client, cell or "")
         return code
@@ -76,7 +76,7 @@ def _manage_swarm(notebook: NotebookKernel, line: MagicLine, surface: NotebookSu
     notebook.words = ()  # Docker's advice does not apply
     if line.tail:
         return run_shell(line.script(["labkit", "swarm"]), surface)
-    lab = LabClient() if {"-h", "--help"} & set(line.words) else notebook.session.lab()
+    lab = LabClient(notebook.selection) if {"-h", "--help"} & set(line.words) else notebook.lab()
     return run("swarm", line.words, lab, surface, prog="")
 
 
@@ -86,7 +86,7 @@ def docker_advice(
     """Return advice for the `docker ARGV` that has just failed."""
     from labkit.commands.advice.docker import advise_on_docker
 
-    connect, code = notebook.session.docker, notebook.exit_code
+    connect, code = notebook.docker, notebook.exit_code
     return advise_on_docker(text, tuple(argv), error, connect, stdin=cell or "", code=code)
 
 

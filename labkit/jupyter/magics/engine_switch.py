@@ -10,7 +10,7 @@ import shlex
 import subprocess
 import sys
 
-from labkit.client.endpoint import chosen_host
+from labkit.client.selection import Selection
 from labkit.lessons.cells.kernel_selection import set_variables
 
 _EVAL = re.compile(r"""\s*eval\s+"?(?:\$\(|`)\s*([^()`;|&]+)[)`]"?\s*(?:#.*)?""")
@@ -49,7 +49,7 @@ def switch_engine(command: str) -> int:
             if name in _ENGINE_VARIABLES:
                 changes[name] = value if verb == "export" else None
     set_variables(changes)
-    if host := chosen_host():
+    if host := Selection.from_environment().engine.host:
         print(f"This notebook now uses the engine at {host}. To return: %env DOCKER_HOST=")
     else:
         print("This notebook uses its default engine again.")

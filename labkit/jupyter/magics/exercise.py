@@ -36,7 +36,7 @@ from labkit.records.course.course_panel import IN_SIGHT, PANEL_CELL
 from labkit.records.course.editions import edition_folder
 from labkit.records.course.notebook_file import parse_document
 from labkit.records.grader_mode import is_nbgrader_running
-from labkit.records.labs.labs import current_lab, is_enabled
+from labkit.records.labs.labs import is_enabled, lab_at
 from labkit.views.common.output import in_vs_code, show
 
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ def run_check(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
             report = instant.check(exercise, failed_pulls=failed_pulls, stage=stage, level=level)
         remember_check(report)
         reports.append(_with_history(notebook, report))
-        if is_unattended(notebook.shell) and is_enabled() and current_lab() is None:
+        if is_unattended(notebook.shell) and is_enabled() and not lab_at(notebook.selection.paths):
             surface.err("This lab may hold earlier work. For a mark: papermill --engine labkit\n")
         if flags["add"] and notebook.pipeline.mode != "grader":
             _add_missing_cell(notebook, reports[0], surface)
@@ -95,7 +95,8 @@ def _names_nothing(notebook: NotebookKernel, text: str) -> bool:
     The course panel adds the level on screen without knowing that.
     """
     is_in_exam = notebook.pipeline.mode == "exam"
-    if _is_button(notebook) and (is_in_exam or notebook.pipeline.stage(KernelLab).is_visiting):
+    is_visiting = notebook.pipeline.stage(KernelLab).is_visiting(notebook.selection.paths)
+    if _is_button(notebook) and (is_in_exam or is_visiting):
         text = re.sub(r"--level \d+", "", text)
     return not text.strip()
 
@@ -167,7 +168,7 @@ def _outside_exercise(
     from labkit.lessons.tutor.guide import guide_of
 
     visits, guide = notebook.pipeline.stage(KernelLab), guide_of(notebook.shell)
-    if visits.is_visiting or not (
+    if visits.is_visiting(notebook.selection.paths) or not (
         guide or notebook.pipeline.mode == "exercise" or _finds_exercise()
     ):
         from labkit.practice.drills.current import stored_lab
@@ -220,7 +221,7 @@ def run_begin(notebook: NotebookKernel, words: list[str], _surface: NotebookSurf
     if len(words) != 1:
         raise InvalidParameter("%lab begin needs an exercise's name", hint="%lab begin 07-volumes")
     if notebook.pipeline.mode != "exam":  # there, it is a task, which has its lab already
-        _setup(notebook).begin(words[0])
+        _setup(notebook).begin(words[0], notebook.selection)
     return 0
 
 
@@ -307,8 +308,8 @@ def _start_lab_if_selected(notebook: NotebookKernel) -> None:
     from labkit.client.targets.selection import selected_engine
 
     # The grader starts the lab itself, and none for an exercise with `lab = false`.
-    if selected_engine().node and notebook.pipeline.mode != "grader":
-        notebook.session.ensure()
+    if selected_engine(notebook.selection).node and notebook.pipeline.mode != "grader":
+        notebook.ensure_lab()
 
 
 def _points(reports: list[Any]) -> float:
@@ -362,12 +363,15 @@ def run_handin(notebook: NotebookKernel, text: str) -> None:
         from labkit.grading.handin.last_check import remember_check
         from labkit.lessons.recording.exercise_history import ExerciseHistory
 
-        notebook.pipeline.stage(KernelLab).end_visit()
+        notebook.selection = notebook.pipeline.stage(KernelLab).end_visit(notebook.selection)
         history = _setup(notebook).history
         # The history has the notebook's directory also after `%cd`.
         directory = history.path.parent if history else Path.cwd()
         folder = find_exercise(args[0] if args else None, directory)
-        history = history or ExerciseHistory(notebook.shell, folder.name)
+        history = history or ExerciseHistory(
+            notebook.shell, folder.name, lab=notebook.selection.paths
+        )
+        history.lab = notebook.selection.paths  # the cell may have begun in a visited lab
         output = os.urandom(8).hex()
         saved_path = _save_notebook(notebook, directory, output, history.compare()[1])
         path = history.path = saved_path or history.path
@@ -429,7 +433,7 @@ def run_rehearse(notebook: NotebookKernel, text: str) -> None:
 
         folder = find_exercise()
         path = args[0] if args else notebook_file(folder.name, notebook.shell)
-        notebook.session.ensure()
+        notebook.ensure_lab()
         live = instant.check(str(edition_folder(folder, Path(path))))
         surface.out(f"Grading {path}, as last saved, in a new lab…\n")
         view = cast("StudentView", _run_json("rehearse", ["--exercise", str(folder), path]))

@@ -13,11 +13,10 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError
 from labkit.base.variables import ENVIRONMENT
-from labkit.client import ownership
-from labkit.client.lesson_labs import select
+from labkit.client.selection import Selection
 from labkit.jupyter.magics.exercise_names import SavedNames
 from labkit.lessons.cells import upgrade
-from labkit.lessons.cells.kernel_selection import set_variables
+from labkit.lessons.cells.kernel_selection import acting_for, publish, set_variables
 from labkit.lessons.cells.lesson_targets import begin_lesson
 from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
 from labkit.lessons.cells.rejection import CellRejectedError
@@ -88,10 +87,13 @@ class ExerciseSetup(Stage):
         from labkit.lessons.recording import exercise_history
         from labkit.records.course.notebook_file import read_notebook
 
-        self.history = exercise_history.ExerciseHistory(self._shell, folder.name)
+        self._entry = entry_of(self._shell)
+        self._entry.read_selection()
+        self.history = exercise_history.ExerciseHistory(
+            self._shell, folder.name, lab=self._entry.selection.paths
+        )
         folder = self.history.edition(folder)
         self._number = folder.name.partition("-")[0]
-        self._entry = entry_of(self._shell)
         try:
             self._settings = read_exercise_settings(folder)
             cells = read_notebook(folder / f"{folder.name}.ipynb").cells
@@ -123,12 +125,12 @@ class ExerciseSetup(Stage):
             return is_exercise_notebook(self.history.path)
         return cell.source.strip() in self._given_ids  # papermill does not name its notebook
 
-    def begin(self, name: str) -> None:
+    def begin(self, name: str, selection: Selection) -> None:
         """Run `%lab begin`. `name` counts outside an exercise's directory. Raises LabkitError."""
         from labkit.grading.exercise_lookup import find_exercise
 
         if not is_enabled() or self._has_begun:
-            begin_lesson(self._shell)
+            begin_lesson(self._shell, selection)
             return
         if self.history:
             self._enter_own_lab(self.history)
@@ -187,7 +189,8 @@ class ExerciseSetup(Stage):
     def _begin_history(self, history: ExerciseHistory) -> None:
         # A solution's author goes on editing the notebook and the checks where they are.
         is_copy = self._entry.needs_copy
-        history.begin_in(history.path.parent if is_copy else self._entry.notebook_directory())
+        directory = history.path.parent if is_copy else self._entry.notebook_directory()
+        history.begin_in(self._entry.selection.paths, directory)
 
     def start_again(self) -> str:
         """Run `%lab again`, and return what to tell the learner. Raises LabkitError."""
@@ -195,8 +198,9 @@ class ExerciseSetup(Stage):
         self._has_images = False
         if self._entry.lab is None or self.history is None:
             return "Removed what the given cells created. What you created stays in your own lab."
-        select(None)  # this drops a DOCKER_HOST that names one of the old nodes
-        select(self._entry.lab)
+        # Leaving the lab drops a DOCKER_HOST that names one of its old nodes.
+        lab = self._entry.lab
+        publish(self._entry.selection.in_lab(lab.own).in_lab(lab.paths))
         self._begin_history(self.history)
         return "The exercise's lab is empty. Your cells, answers and files are unchanged."
 
@@ -207,14 +211,15 @@ class ExerciseSetup(Stage):
             self._wants_lab = self.asks_for_lab()
             if self._wants_lab:
                 with suppress(LabkitError):  # the cell tries again, and reports it
-                    self.begin(self.history.exercise)
+                    self.begin(self.history.exercise, CellRun.of(self._shell).selection)
             self.history.install()
             self._supply_seed(self.history.path)
         sources = self._shell.user_ns.get("_ih", ())
+        selection = CellRun.of(self._shell).selection
         if not self._wants_lab and (self._is_in_exercise() or upgrade.has_exercise_seed(sources)):
-            begin_lesson(self._shell)
+            begin_lesson(self._shell, selection)
         else:
-            upgrade.set_aside_cluster(sources)
+            upgrade.set_aside_cluster(sources, selection)
         cell = CellRun.of(self._shell)
         self.start_cell(cell)
         if cell.rejection:
@@ -250,12 +255,13 @@ class ExerciseSetup(Stage):
         grade_id = self._given_ids.get(cell.id or "") or self._given_ids.get(cell.source.strip())
         try:
             if self._wants_lab:  # no cell may fall back on the learner's lab
-                self.begin("")
+                self.begin("", cell.selection)
             self._require_drawn_seed(cell)
             self._enter(cell, is_given=bool(grade_id))
         except LabkitError as error:
             cell.rejection = CellRejectedError.of(error)
             return
+        selection = self._entry.read_selection()
         self._running = self._running or (cell.source, dict(ENVIRONMENT), bool(grade_id))
         if grade_id:
             from labkit.jupyter.magics.chapter import require_names
@@ -263,14 +269,14 @@ class ExerciseSetup(Stage):
 
             try:
                 if names := self._settings.get("names"):
-                    require_names(self._number, names, "exercise")
+                    require_names(self._number, names, selection, "exercise")
                 if not self._has_images:
-                    self.missing_images = fetch_images(self._settings.get("images", ()))
+                    self.missing_images = fetch_images(self._settings.get("images", ()), selection)
                     self._has_images = True
             except LabkitError as error:
                 cell.rejection = CellRejectedError.of(error)
         if grade_id in self._settings.get("setup", ()):
-            self._acting.enter_context(ownership.acting_for(f"exercise:{self._number}", grade_id))
+            self._acting.enter_context(acting_for(selection, f"exercise:{self._number}", grade_id))
             self._acting.enter_context(collect_advice([]))  # it would explain the planted faults
 
     def _enter(self, cell: CellRun, *, is_given: bool) -> None:
@@ -283,7 +289,9 @@ class ExerciseSetup(Stage):
             self._note_subdirectory()
         if is_given or is_answer:
             self._entry.enter(f"exercise:{self._number}")
-            begin_lesson(self._shell)
+            begin_lesson(self._shell, self._entry.selection)
+            if self.history:
+                self.history.lab = self._entry.selection.paths
         if is_given:
             self._acting.callback(self._entry.note_directory)
         elif is_answer or not cell.id:

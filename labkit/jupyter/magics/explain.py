@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, cast
 
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.client.targets.selection import require_lab_engine, selected_engine
+from labkit.client.targets.selection import require_lab_engine
 from labkit.jupyter.magics.docker import docker_advice
 from labkit.jupyter.magics.line import NotebookKernel, docker_main
 from labkit.jupyter.magics.reasons import reason
@@ -143,11 +143,9 @@ def run_explain(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
                 "%explain takes one docker command that starts something, or a name",
                 hint="%explain docker run --rm busybox true, or %explain web",
             )
-        client = RecordingClient(
-            notebook.session.docker(), lambda path: _fetch(notebook, path, recording)
-        )
+        client = RecordingClient(notebook.docker(), lambda path: _fetch(notebook, path, recording))
         code = docker_main(words, cast("Client", client), surface)
-        recording.calls, recording.is_lab = client.calls, bool(selected_engine().node)
+        recording.calls, recording.is_lab = client.calls, bool(client.lab_node)
         if recording.timeline is None and recording.started:
             # An exec connects before its process starts, so its steps are available only now.
             _fetch(notebook, recording.started, recording)
@@ -209,8 +207,8 @@ def _fetch(notebook: NotebookKernel, path: str, recording: RecordedRequests) -> 
     kind, _, identifier = path.strip("/").partition("/")
     what = "execs" if kind == "exec" else "containers"
     try:
-        require_lab_engine("a timeline of the kernel's steps")
-        lab = notebook.session.lab()
+        require_lab_engine("a timeline of the kernel's steps", selection=notebook.selection)
+        lab = notebook.lab()
         processes = lab.json("GET", "/v1/views/namespaces")["processes"]
         recording.alive = processes if not recording.alive else recording.alive
         asked_ns = time.monotonic_ns()

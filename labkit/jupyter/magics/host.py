@@ -24,22 +24,22 @@ def run_host(
         from labkit.client.targets.selection import require_lab_engine
         from labkit.commands.lab.host import execute, is_interactive
 
-        require_lab_engine("%host", "the lab host")
+        require_lab_engine("%host", "the lab host", selection=notebook.selection)
         if cell is None and surface.interactive and re.fullmatch(rf"{_NODE}\s*", text):
-            return open_shell(notebook.parse(text).words, surface)
+            return open_shell(notebook, notebook.parse(text).words, surface)
         argv = _argv(notebook, text, cell)
         if is_interactive(argv) and surface.has_sessions:
-            return open_shell(argv, surface)
-        return execute(notebook.session.lab(), argv, surface)
+            return open_shell(notebook, argv, surface)
+        return execute(notebook.lab(), argv, surface)
 
     return notebook.guard(work, keep=keep)
 
 
-def open_shell(argv: Sequence[str], surface: NotebookSurface) -> int:
+def open_shell(notebook: NotebookKernel, argv: Sequence[str], surface: NotebookSurface) -> int:
     """Run `labkit host ARGV` in a terminal in the cell."""
     from labkit.jupyter.magics.terminal import open_terminal
 
-    return open_terminal(argv, _END_OF_INPUT, surface, "host")
+    return open_terminal(argv, _END_OF_INPUT, surface, notebook.selection, "host")
 
 
 def _argv(notebook: NotebookKernel, text: str, cell: str | None) -> list[str]:

@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.output.cell_phase import phase
-from labkit.client.kubeconfig import chosen_kubeconfig
 from labkit.commands.lab.shell import run_shell
 from labkit.commands.surface import BufferSurface, Surface
 from labkit.jupyter.magics.docker import start_job
@@ -26,11 +25,10 @@ def run_kubectl(notebook: NotebookKernel, text: str, cell: str | None, *, keep: 
     job: list[Any] = []
 
     def kubectl(argv: Sequence[str], surface: Surface) -> int:
-        from labkit.base.lab.paths import LabPaths
         from labkit.commands.kubectl import main
 
-        paths, clusters = LabPaths.from_environment(), notebook.session.clusters
-        return main(argv, surface=surface, cwd=Path.cwd(), paths=paths, known=clusters)
+        selection, clusters = notebook.selection, notebook.session.clusters
+        return main(argv, surface=surface, cwd=Path.cwd(), selection=selection, known=clusters)
 
     def output_of(argv: Sequence[str]) -> str:
         kubectl(argv, buffer := BufferSurface())
@@ -58,7 +56,7 @@ def run_kubectl(notebook: NotebookKernel, text: str, cell: str | None, *, keep: 
         if stdin is None and not keep and needs_terminal(line.words):
             from labkit.jupyter.magics.terminal import open_terminal
 
-            return open_terminal(line.words, _END_OF_INPUT, surface, "kubectl")
+            return open_terminal(line.words, _END_OF_INPUT, surface, notebook.selection, "kubectl")
         code = kubectl(line.words, surface)
         if code == 0 and not keep and not surface.hinted:
             remark = advisor(surface.said, has_failed=False)
@@ -74,14 +72,14 @@ def run_kubectl(notebook: NotebookKernel, text: str, cell: str | None, *, keep: 
 
 def ensure_cluster(notebook: NotebookKernel, words: tuple[str, ...] = ("get",)) -> None:
     """Start the lab's cluster, unless the line or the environment names another."""
-    from labkit.base.lab.paths import LabPaths
-
     named = any(word.startswith(("--kubeconfig", "--context")) for word in words)
-    if chosen_kubeconfig() or named or not words or "--help" in words:
+    if notebook.selection.kubeconfig or named or not words or "--help" in words:
         return
-    if not LabPaths.from_environment().kubeconfig.exists():
-        lab = notebook.session.lab()
+    if not notebook.selection.paths.kubeconfig.exists():
+        lab = notebook.lab()
         with phase("Starting the Kubernetes cluster"):
             lab.json("POST", "/v1/kube", {"nodes": 0, "hollow": 0})
         if obstacle := lab.json("GET", "/v1/status").get("obstacle"):
-            NotebookSurface().note(f"the cluster starts, but its pods cannot run. {obstacle}")
+            NotebookSurface(notebook.selection).note(
+                f"the cluster starts, but its pods cannot run. {obstacle}"
+            )

@@ -134,7 +134,7 @@ def _by_shell(
 ) -> int:
     """Run a subcommand through sh, in the background or in a pipeline."""
     script = line.script(["labkit"])
-    notebook.session.lab()  # report a daemon startup failure here, not in the panel
+    notebook.lab()  # report a daemon startup failure here, not in the panel
     if not line.background:
         from labkit.commands.lab.shell import run_shell
 
@@ -168,7 +168,7 @@ def run_load(notebook: NotebookKernel, words: list[str], surface: NotebookSurfac
 def run_measure(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.measure import run
 
-    return run(words, notebook.session.docker(), surface)
+    return run(words, notebook.docker(), surface)
 
 
 def run_elections(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
@@ -190,14 +190,13 @@ def _expect(words: list[str], allowed: int, name: str) -> None:
 
 def run_status(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     _expect(words, 0, "status")
-    from labkit.base.lab.paths import LabPaths
     from labkit.base.version import __version__
     from labkit.commands.lab.lab_list import format_disk, format_labs, list_labs
 
-    paths = LabPaths.from_environment()
+    paths = notebook.selection.paths
     disk = format_disk(paths, "%lab")
     try:
-        status = notebook.session.lab().json("GET", "/v1/status")
+        status = notebook.lab().json("GET", "/v1/status")
     except Unavailable:
         surface.out(disk)  # a full disk may be the reason
         raise
@@ -228,7 +227,7 @@ def run_cluster_command(
 
 def run_practice(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     module, *args = words
-    refuse_during_exam("practice")
+    refuse_during_exam("practice", notebook.selection.paths)
     run, _ = load_handler("labkit.practice", f"{module}:run")
     return run(args, _lab_for(notebook, args), surface, prog="%lab")
 
@@ -238,8 +237,8 @@ def _lab_for(notebook: NotebookKernel, words: Sequence[str]) -> LabClient:
     if {"-h", "--help"} & set(words):
         from labkit.client import LabClient
 
-        return LabClient()
-    return notebook.session.lab()
+        return LabClient(notebook.selection)
+    return notebook.lab()
 
 
 def run_verdict(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
@@ -250,8 +249,8 @@ def run_verdict(notebook: NotebookKernel, words: list[str], surface: NotebookSur
         raise InvalidParameter(
             "%lab verdict needs a container and a system call", hint="%lab verdict web mount"
         )
-    require_lab_engine("%lab verdict")
-    verdict = query_seccomp_verdict(notebook.session.lab(), words[0], words[1], words[2:])
+    require_lab_engine("%lab verdict", selection=notebook.selection)
+    verdict = query_seccomp_verdict(notebook.lab(), words[0], words[1], words[2:])
     surface.out(verdict["text"] + "\n")
     return 0
 
@@ -283,7 +282,8 @@ def run_open(notebook: NotebookKernel, words: list[str], surface: NotebookSurfac
         from labkit.jupyter.magics.open_port import open_port
 
         return open_port(notebook, words)
-    paths = notebook.session.ensure()
+    notebook.ensure_lab()
+    paths = notebook.selection.paths
     surface.out(
         "The same lab from a terminal (JupyterLab: File → New → Terminal):\n\n"
         "  labkit docker ps                  the command line of these magics\n"
@@ -294,13 +294,12 @@ def run_open(notebook: NotebookKernel, words: list[str], surface: NotebookSurfac
     return 0
 
 
-def run_logs(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
-    from labkit.base.lab.paths import LabPaths
+def run_logs(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.logs import last_lines
 
     if len(words) > 1 or not all(word.isdecimal() for word in words):
         raise InvalidParameter("%lab logs: how many lines?", hint="%lab logs 100")
-    text, _ = last_lines(LabPaths.from_environment().daemon_log, int(words[0]) if words else 50)
+    text, _ = last_lines(notebook.selection.paths.daemon_log, int(words[0]) if words else 50)
     surface.out_bytes(text)
     return 0
 
@@ -330,17 +329,16 @@ def run_tools(_notebook: NotebookKernel, words: list[str], surface: NotebookSurf
     return run(words, surface, "%lab tools")
 
 
-def run_doctor(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
+def run_doctor(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     if "--course" in words:
         raise InvalidParameter(
             "%lab doctor cannot run lessons in a notebook's kernel",
             hint="in a terminal: labkit doctor --course",
         )
     _expect(words, 0, "doctor")
-    from labkit.base.lab.paths import LabPaths
     from labkit.commands.lab.doctor import diagnose
 
-    findings = diagnose(LabPaths.from_environment())
+    findings = diagnose(notebook.selection.paths)
     columns = ("OK", "WHAT", "FOUND", "MEANS", "FIX")
     rows = [
         (
@@ -358,27 +356,24 @@ def run_doctor(_notebook: NotebookKernel, words: list[str], surface: NotebookSur
 
 def run_up(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     _expect(words, 0, "up")
-    from labkit.base.lab.paths import LabPaths
     from labkit.commands.lab.restart import stop_if_outdated
 
-    if notice := stop_if_outdated(LabPaths.from_environment()):
+    if notice := stop_if_outdated(notebook.selection.paths):
         surface.out(f"labkit: {notice}\n")
-    status = notebook.session.lab().json("GET", "/v1/status")
+    status = notebook.lab().json("GET", "/v1/status")
     surface.out(f"labkit is up ({status['mode']}, pid {status['pid']}).\n")
     return 0
 
 
-def run_down(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
+def run_down(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     _expect(words, 0, "down")
-    from labkit.base.lab.paths import LabPaths
     from labkit.commands.lab.reset import stop_labs
 
-    surface.out(stop_labs(LabPaths.from_environment()))
+    surface.out(stop_labs(notebook.selection.paths))
     return 0
 
 
-def run_reset(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
-    from labkit.base.lab.paths import LabPaths
+def run_reset(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.reset import plan_reset
 
     names = [word for word in words if word not in ("-f", "--force")]
@@ -386,7 +381,7 @@ def run_reset(_notebook: NotebookKernel, words: list[str], surface: NotebookSurf
         raise InvalidParameter(
             f"%lab reset: cannot read '{' '.join(words)}'", hint="%lab reset --help"
         )
-    warning, perform = plan_reset(LabPaths.from_environment(), names)
+    warning, perform = plan_reset(notebook.selection.paths, names)
     if names == words:
         forced = " ".join(["%lab reset --force", *names])
         question = f"{warning}\nAre you sure you want to continue? [y/N] "

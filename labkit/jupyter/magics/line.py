@@ -36,7 +36,8 @@ from labkit.views.common.style import note_html
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-    from labkit.client import Client
+    from labkit.client import Client, LabClient
+    from labkit.client.selection import Selection
 
 
 _INTERRUPTED = 130
@@ -70,11 +71,14 @@ def docker_main(words: list[str] | tuple[str, ...], client: Client, surface: Sur
 
 
 class NotebookKernel:
-    """The kernel that magics run in: its variables, its stdin, its lab."""
+    """The kernel as one magic line sees it: its variables, its stdin, its selection."""
 
-    def __init__(self, shell: InteractiveShell, session: KernelSession) -> None:
+    def __init__(
+        self, shell: InteractiveShell, session: KernelSession, selection: Selection
+    ) -> None:
         self.shell = shell
         self.session = session
+        self.selection = selection
         self.words: tuple[str, ...] = ()  # the arguments of the last parsed line
         self.exit_code = 0  # of the last command
         self._unfilled = ""
@@ -88,6 +92,18 @@ class NotebookKernel:
     def pipeline(self) -> Pipeline:
         """The stages that run this notebook's cells."""
         return pipeline_of(self.shell)
+
+    def docker(self) -> Client:
+        """Return a client of the selected engine, which is started if it is the lab's."""
+        return self.session.docker(self.selection)
+
+    def lab(self) -> LabClient:
+        """Return a client of labkit's own API. Raises Unavailable if the lab cannot start."""
+        return self.session.lab(self.selection)
+
+    def ensure_lab(self) -> None:
+        """Start the lab if necessary. Raises Unavailable."""
+        self.session.ensure(self.selection.paths)
 
     def can_ask(self) -> bool:
         """Return whether this cell can read input, which it cannot under papermill."""
@@ -112,7 +128,7 @@ class NotebookKernel:
         line = self.parse(command)
         surface = BufferSurface()
         if line.words[:1] == ("docker",) and not line.tail:
-            docker_main(line.words[1:], self.session.docker(), surface)
+            docker_main(line.words[1:], self.docker(), surface)
         else:
             run_shell(substitute_text(command, self.namespace), surface)
         if surface.stderr:
@@ -133,9 +149,12 @@ class NotebookKernel:
         """
         from io import BytesIO
 
-        follow_choice(self.shell)
+        follow_choice(self.shell, self.selection)
         surface = NotebookSurface(
-            stdin=None if stdin is None else BytesIO(stdin), keep=keep, can_ask=self.can_ask
+            self.selection,
+            stdin=None if stdin is None else BytesIO(stdin),
+            keep=keep,
+            can_ask=self.can_ask,
         )
         interrupts: list[int] = []
         try:
@@ -203,14 +222,14 @@ class NotebookKernel:
 
         if kind == "catalog":
             with contextlib.suppress(LabkitError, OSError, KeyError, TypeError):
-                catalog = self.session.lab().json("GET", "/v1/catalog")
+                catalog = self.lab().json("GET", "/v1/catalog")
                 return [
                     str(entry["name"]) if isinstance(entry, Mapping) else str(entry)
                     for entry in catalog
                 ]
             return []
         with contextlib.suppress(LabkitError, OSError):
-            return existing_names(kind, self.session.docker())
+            return existing_names(kind, self.docker())
         return []
 
     def _remember(self, code: int) -> None:

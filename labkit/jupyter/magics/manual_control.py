@@ -53,13 +53,13 @@ def control_by_hand(notebook: NotebookKernel, words: list[str], surface: Noteboo
     """Run a command of manual control."""
     session = notebook.session
     if not {"-h", "--help"}.isdisjoint(words):
-        status = manual_control.run(words, LabClient(), surface, "%lab control")
+        status = manual_control.run(words, LabClient(notebook.selection), surface, "%lab control")
         surface.out("" if words[0] in manual_control.TABLE.index else _OTHER_USES)
         return status
     if words != ["off"]:
-        return manual_control.run(words, session.lab(), surface, "%lab control")
+        return manual_control.run(words, notebook.lab(), surface, "%lab control")
     if session.hold is not None:
         session.hold.abandon()
-    session.hold = manual_control.switch_off(session.lab(), Presence(notebook.shell))
+    session.hold = manual_control.switch_off(notebook.lab(), Presence(notebook.shell))
     surface.out(f"{manual_control.OFF}\n")
     return 0

@@ -52,7 +52,7 @@ def open_port(notebook: NotebookKernel, words: list[str]) -> int:
     """Show the URL of `NAME:PORT`. The port may be omitted if the container has only one."""
     name, _, text = words[0].partition(":")
     if "/" in name.lstrip("/") and text:
-        return _open_forward(name, text, words[1:])
+        return _open_forward(notebook, name, text, words[1:])
     kind, _, service = name.partition("/")
     is_service = service and kind in ("service", "services", "svc")
     if is_service and len(words) == 3 and words[1] in ("-n", "--namespace"):
@@ -64,15 +64,15 @@ def open_port(notebook: NotebookKernel, words: list[str]) -> int:
     if kind and service:
         raise InvalidParameter(f"which port of {name}?", hint=f"%lab open {quote(name)}:80")
     if name == "localhost" and text:
-        return _show_port(_port_number(text, words[0]), name, words[0], [])
-    client = notebook.session.docker()
+        return _show_port(notebook, _port_number(text, words[0]), name, words[0], [])
+    client = notebook.docker()
     try:
         container = client.request("GET", f"/containers/{name}/json").json()
     except NotFound:
         ports = _swarm_ports(client, name)
         if ports is None:
             raise
-        return _open_swarm_service(name, text, ports)
+        return _open_swarm_service(notebook, name, text, ports)
     if error := exit_error(client, name, "%lab open"):
         raise error
     port = _port_of(text, container, words[0])
@@ -86,7 +86,7 @@ def open_port(notebook: NotebookKernel, words: list[str]) -> int:
         host_port = published_port(container, port) or _forwarded(
             notebook, client, str(container["Id"]), port
         )
-        host_port = spare_ports().get(host_port, host_port)
+        host_port = spare_ports(notebook.selection.paths).get(host_port, host_port)
         url, warning = _for_browser(host_port, host_name(str(container["Name"])))
         notes = [warning] if warning else []
         state = _link_state(host_port, warning)
@@ -99,11 +99,11 @@ def open_port(notebook: NotebookKernel, words: list[str]) -> int:
     return 0
 
 
-def _open_forward(resource: str, port: str, options: list[str]) -> int:
+def _open_forward(notebook: NotebookKernel, resource: str, port: str, options: list[str]) -> int:
     """Show the URL of a `kubectl port-forward` to TYPE/NAME. Raises CommandError."""
     note = "the link leads to one Pod: if it stops working, run this line again"
     local_port = _forward_port(resource, port, options)
-    return _show_port(local_port, host_name(resource), f"{resource}:{port}", [note])
+    return _show_port(notebook, local_port, host_name(resource), f"{resource}:{port}", [note])
 
 
 def _first_tcp_port(cluster: ClusterTarget, namespace: str, name: str) -> int:
@@ -124,18 +124,20 @@ def _open_service(notebook: NotebookKernel, service: str) -> int:
     from labkit.commands.lab.kube import service_urls
 
     namespace, _, name = service.rpartition("/")
-    namespace = namespace or current_namespace()
-    if cluster := other_cluster():  # its nodes may be out of reach, but its API server is not
+    namespace = namespace or current_namespace(notebook.selection)
+    if cluster := other_cluster(
+        notebook.selection
+    ):  # its nodes may be out of reach, but its API server is not
         port = _first_tcp_port(cluster, namespace, name)
-        return _open_forward(f"service/{name}", str(port), ["-n", namespace])
-    urls = service_urls(notebook.session.lab(), namespace, name)
+        return _open_forward(notebook, f"service/{name}", str(port), ["-n", namespace])
+    urls = service_urls(notebook.lab(), namespace, name)
     ports = [int(url.rpartition(":")[2]) for url in urls if url.startswith("http:")]
     if not ports:
         raise CommandError(
             f"cannot open service {service}: it has no HTTP port",
             hint=f"%lab kube service {quote(service)}",
         )
-    return _show_port(ports[0], host_name(service), f"service/{service}", [])
+    return _show_port(notebook, ports[0], host_name(service), f"service/{service}", [])
 
 
 def _swarm_ports(client: Client, name: str) -> dict[int, int] | None:
@@ -146,7 +148,9 @@ def _swarm_ports(client: Client, name: str) -> dict[int, int] | None:
 
     if urlsplit(client.address).hostname:
         return None  # a remote swarm's ports are not on this machine
-    managers = [Client(node_address(node["name"])) for node in managers_elsewhere(client)]
+    selection = client.selection
+    addresses = [node_address(node["name"], selection.paths) for node in managers_elsewhere(client)]
+    managers = [Client(selection, address) for address in addresses]
     for manager in managers or [client]:
         try:
             ports = manager.json("GET", f"/services/{name}")["Endpoint"].get("Ports") or []
@@ -160,7 +164,9 @@ def _swarm_ports(client: Client, name: str) -> dict[int, int] | None:
     return None
 
 
-def _open_swarm_service(name: str, text: str, ports: dict[int, int]) -> int:
+def _open_swarm_service(
+    notebook: NotebookKernel, name: str, text: str, ports: dict[int, int]
+) -> int:
     """Show the URL of the port `text`, or of the first published one. Raises CommandError."""
     port = _port_number(text, name) if text else next(iter(ports), 80)
     if port not in ports:
@@ -168,12 +174,12 @@ def _open_swarm_service(name: str, text: str, ports: dict[int, int]) -> int:
             f"cannot open service {name}: it does not publish port {port}",
             hint=f"%docker service update --publish-add {quote(str(port))} {quote(name)}",
         )
-    return _show_port(ports[port], host_name(name), f"{name}:{port}", [])
+    return _show_port(notebook, ports[port], host_name(name), f"{name}:{port}", [])
 
 
-def _show_port(port: int, host: str, title: str, notes: list[str]) -> int:
+def _show_port(notebook: NotebookKernel, port: int, host: str, title: str, notes: list[str]) -> int:
     """Show the URL of a port on the machine's loopback."""
-    port = spare_ports().get(port, port)
+    port = spare_ports(notebook.selection.paths).get(port, port)
     url, warning = _for_browser(port, host)
     if warning:
         notes.append(warning)
@@ -239,7 +245,7 @@ def _forwarded(notebook: NotebookKernel, client: Client, identifier: str, port: 
             hint="run the container with -p, or unset DOCKER_HOST",
         )
     body = {"port": port}
-    answer = notebook.session.lab().json("POST", f"/v1/containers/{identifier}/forward", body=body)
+    answer = notebook.lab().json("POST", f"/v1/containers/{identifier}/forward", body=body)
     return int(answer["port"])
 
 

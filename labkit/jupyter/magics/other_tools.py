@@ -23,7 +23,7 @@ def run_other_tool(notebook: NotebookKernel, program: str, text: str, *, keep: b
         if line.words[:1] == ("ssh",) and not line.tail and surface.has_sessions:
             argv = translate(program, line.words)[0][1:]
             if is_interactive(argv):
-                return open_shell(argv, surface)
+                return open_shell(notebook, argv, surface)
         return run_shell(line.script([program]), surface)
 
     return notebook.guard(work, keep=keep, stdin=None)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from labkit.base.errors import InvalidParameter
+from labkit.client.selection import Selection
 from labkit.grading.handin.instant import local_world
 from labkit.lessons.checks.state.errors import Missing
 from labkit.practice.raft.check import show_raft, simulate_raft
@@ -12,12 +13,12 @@ from labkit.practice.raft.history import History, PropertyViolation, RaftStage
 from labkit.records.exam_journal import refuse_during_exam
 
 
-def view_own_raft(file: str, args: Sequence[str]) -> None:
+def view_own_raft(file: str, args: Sequence[str], selection: Selection) -> None:
     """Show a run of the learner's Raft that breaks a property, or a correct run if none does.
 
     `stage=N` in `args` selects the properties. The default is the last stage.
     """
-    refuse_during_exam("the Raft simulator")
+    refuse_during_exam("the Raft simulator", selection.paths)
     stages = {f"stage={stage}": stage for stage in RaftStage}
     if len(args) > 1 or not stages.keys() >= set(args):
         raise InvalidParameter(

@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.client import inherited
 from labkit.client.lab_selection import find_lab
-from labkit.client.lesson_labs import select
+from labkit.client.selection import Selection
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.jupyter.magics.exercise_setup import ExerciseSetup
+from labkit.lessons.cells.kernel_selection import publish
 from labkit.lessons.cells.pipeline import pipeline_of
 from labkit.lessons.checks.card import Card
 from labkit.lessons.tutor.guide import guide_of, read_along
@@ -56,11 +57,11 @@ def stand_in(shell: InteractiveShell, lab_name: str, notebook_name: str) -> None
     if lab_name == TOUR_LAB:
         shell.run_line_magic("lab", "separate")
         return
-    lab = find_lab(lab_name)
+    selection = Selection.from_environment()
+    lab = find_lab(lab_name, selection.paths)
     if lab is None:
         return
-    select(lab)
-    inherited.set_aside()
+    publish(inherited.for_lesson(selection.in_lab(lab.paths))[0])
     kind, _, number = lab.owner.partition(":")
     if kind == "chapter":
         os.chdir(lab.directory)

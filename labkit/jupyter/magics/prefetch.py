@@ -20,7 +20,8 @@ from labkit.base.files.disk_space import is_nearly_full
 from labkit.base.files.stored_file import locked
 from labkit.base.lab.paths import LabPaths
 from labkit.base.packages.uml_modules import build_percent
-from labkit.client import Client, LabClient, ensure_daemon, lesson_labs, ownership
+from labkit.client import Client, LabClient, ensure_daemon, lesson_labs
+from labkit.client.selection import Selection
 from labkit.commands.lab.locked_images import fetch_locked, is_cached
 from labkit.commands.surface import BufferSurface
 from labkit.jupyter.magics.course_images import fetch_into_lab
@@ -52,13 +53,13 @@ def _reap(process: subprocess.Popen[bytes]) -> None:
     process.communicate()  # closes the pipe, which would have ended the process
 
 
-def prefetch_images(names: Sequence[str]) -> None:
-    """Add the images that the cache lacks, and select another lab for that. Raises LabkitError.
+def prefetch_images(names: Sequence[str], paths: LabPaths) -> None:
+    """Add the images that the cache lacks, in another lab. Raises LabkitError.
 
-    The selected lab must be running. An image that fails is left to the part that needs it.
+    The lab at `paths` must be running. An image that fails is left to the part that needs it.
     """
-    paths, lock = LabPaths.from_environment(), read_lock(course_lock())
-    with closing(LabClient(f"unix://{paths.lab_socket}")) as lab:
+    lock = read_lock(course_lock())
+    with closing(LabClient(Selection(paths))) as lab:
         status = lab.json("GET", "/v1/status")
         missing = [name for name in names if not is_cached(lab, name, find_locked(lock, name))]
     is_offline = status["images"]["source"] == "stand-in"
@@ -67,10 +68,8 @@ def prefetch_images(names: Sequence[str]) -> None:
     if not missing or is_useless or is_nearly_full(paths.home):
         return
     with lesson_labs.temporary_lab("prefetch", Path.cwd()) as temporary:
-        lesson_labs.select(temporary)
-        ensure_daemon(temporary.paths)
-        address = f"unix://{temporary.paths.docker_socket}"
-        with ownership.acting_for(None), closing(Client(address)) as client:
+        selection = Selection.isolated(ensure_daemon(temporary.paths))
+        with closing(Client.of_lab(selection)) as client:
             for name in missing:
                 image = find_locked(lock, name)
                 with suppress(LabkitError):
@@ -78,7 +77,7 @@ def prefetch_images(names: Sequence[str]) -> None:
                     if image and not is_offline:
                         fetch_locked(client, name, image, BufferSurface())
                     if image or is_offline:
-                        fetch_into_lab(temporary.paths, name, BufferSurface())
+                        fetch_into_lab(selection, name, BufferSurface())
 
 
 def _exit_with_kernel() -> None:
@@ -92,5 +91,6 @@ if __name__ == "__main__":
     time.sleep(_DELAY_S)
     while build_percent() is not None:  # the lesson needs the kernel's modules sooner
         time.sleep(1)
-    with locked(LabPaths.from_environment().image_cache / "prefetch"):
-        prefetch_images(sys.argv[1:])
+    lab_paths = LabPaths.from_environment()
+    with locked(lab_paths.image_cache / "prefetch"):
+        prefetch_images(sys.argv[1:], lab_paths)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import threading
 import time
 from typing import TYPE_CHECKING, Any
@@ -12,6 +11,7 @@ from labkit.base.lab.paths import LabPaths
 if TYPE_CHECKING:
     from labkit.client import Client, LabClient
     from labkit.client.controller.manual import Hold
+    from labkit.client.selection import Selection
     from labkit.controller import Running
     from labkit.views.common.jobs import Jobs
 
@@ -37,14 +37,16 @@ class KernelSession:
         """The thread that keeps the cluster's own controllers off, or that last did."""
         self.missing_images: list[str] = []
         """The images that the latest start of a part could not fetch."""
+        self.left_chapter = ""
+        """The chapter that `%lab leave` has ended, in case that cell runs twice."""
 
-    def ensure(self) -> LabPaths:
-        """Start the daemon if necessary and return the lab's paths. Raises Unavailable."""
+    def ensure(self, paths: LabPaths) -> None:
+        """Start a lab's daemon if necessary. Raises Unavailable."""
         from labkit.client import ensure_daemon
 
-        return ensure_daemon()
+        ensure_daemon(paths)
 
-    def start_in_background(self) -> threading.Thread:
+    def start_in_background(self, paths: LabPaths) -> threading.Thread:
         """Start the daemon in a background thread.
 
         The first command that needs the daemon waits for it and reports any failure.
@@ -55,7 +57,7 @@ class KernelSession:
 
             time.sleep(_AFTER_THE_CELL_S)  # imports here would slow down the cell that loads us
             try:
-                self.ensure()
+                self.ensure(paths)
             except (LabkitError, OSError):
                 return
 
@@ -63,33 +65,29 @@ class KernelSession:
         thread.start()
         return thread
 
-    def docker(self) -> Client:
-        """Return a client for the engine that the environment selects, by default the lab's."""
+    def docker(self, selection: Selection) -> Client:
+        """Return a client of the selected engine. Lines share its connections."""
         from labkit.client import Client
-        from labkit.client.endpoint import resolve
 
-        endpoint = resolve()
-        settings = (
-            endpoint.fingerprint() if endpoint else LabPaths.from_environment(),
-            os.getenv("DOCKER_API_VERSION"),
-        )
+        endpoint = selection.endpoint()
+        settings = (endpoint and endpoint.fingerprint(), selection.paths, selection.engine)
         with self._lock:
             if self._client is None or settings != self._client_settings:
-                self._client, self._client_settings = Client.from_environment(), settings
-            client = self._client
+                self._client, self._client_settings = Client.selected(selection), settings
+            client = self._client = self._client.with_selection(selection)
         if client.is_local_lab:
-            self.ensure()
+            self.ensure(selection.paths)
         return client
 
-    def lab(self) -> LabClient:
-        """Return a client of labkit's own API."""
+    def lab(self, selection: Selection) -> LabClient:
+        """Return a client of the selected lab's own API."""
         from labkit.client import LabClient
 
-        address = f"unix://{self.ensure().lab_socket}"
+        self.ensure(selection.paths)
         with self._lock:
-            if self._lab is None or self._lab.address != address:
-                self._lab = LabClient(address)
-            return self._lab
+            if self._lab is None or self._lab.selection.paths != selection.paths:
+                self._lab = LabClient(selection)
+            return self._lab.with_selection(selection)
 
     @property
     def jobs(self) -> Jobs:

@@ -19,9 +19,8 @@ from functools import wraps
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import LabkitError
-from labkit.base.lab.paths import LabPaths
 from labkit.client import inherited
-from labkit.client.kubeconfig import chosen_kubeconfig
+from labkit.client.selection import IMPLICIT_HOST_VARIABLE, Selection
 from labkit.jupyter.magics.engine_switch import env_command, switch_engine
 from labkit.lessons.cells.kernel_selection import with_variables
 from labkit.lessons.cells.lesson_targets import follow_choice
@@ -74,9 +73,15 @@ class ShellEscapes(Stage):
         for name, magic in self._script_magics.items():
             self._shell.register_magic_function(magic, "cell", name)
 
-    def start_cell(self, _cell: CellRun) -> None:
+    def start_cell(self, cell: CellRun) -> None:
         """Follow the engine and the cluster that the learner has chosen meanwhile."""
-        follow_choice(self._shell)
+        follow_choice(self._shell, cell.selection)
+
+    def _begin_line(self) -> Selection:
+        """Return a shell line's selection, which an earlier line of the cell may have changed."""
+        selection = Selection.from_environment()
+        follow_choice(self._shell, selection)
+        return selection
 
     def _var_expand(self, cmd: str, depth: int = 0, **options: Any) -> str:
         """Expand a line's variables, and leave its Go templates as they are.
@@ -92,11 +97,10 @@ class ShellEscapes(Stage):
 
     def _system(self, cmd: str) -> Any:
         """Run a `!` line. It gets no keystrokes, so the magic runs a command that waits for one."""
-        shell = self._shell
-        follow_choice(shell)
+        shell, selection = self._shell, self._begin_line()
         program, _, line = cmd.strip().partition(" ")
         if program in ("docker", "kubectl") and _waits_for_input(program, line):
-            if not _own_programs(LabPaths.from_environment()).get(program):
+            if not _own_programs(selection).get(program):
                 return shell.run_line_magic(program, line)
             print(f"!{program} cannot read what you type: use a terminal.", file=sys.stderr)
             cmd = f"</dev/null {cmd}"
@@ -105,23 +109,23 @@ class ShellEscapes(Stage):
         if command := env_command(expanded):
             shell.user_ns["_exit_code"] = switch_engine(command)
         else:
-            self._run_expanded(expanded)
+            self._run_expanded(expanded, selection)
         return None
 
-    def _run_expanded(self, command: str) -> None:
+    def _run_expanded(self, command: str, selection: Selection) -> None:
         run = self._originals["system"]
         if run == self._originals["system_piped"]:  # a terminal's and the grader's have their own
             run = self._system_piped
         try:
-            with _without_expansion(self._shell), self._lab_environment(command):
-                run(_with_lab_clients(command))
+            with _without_expansion(self._shell), self._lab_environment(command, selection):
+                run(_with_lab_clients(command, selection))
         except UnboundLocalError as error:
             # IPython's handler of an interrupt fails if the command has not started yet.
             if isinstance(error.__context__, KeyboardInterrupt):
                 raise error.__context__ from None
             raise
         if self._shell.user_ns.get("_exit_code"):
-            _advise(command)
+            _advise(command, selection)
 
     def _system_piped(self, cmd: str) -> None:
         expanded = self._shell.var_expand(cmd, depth=1)
@@ -132,27 +136,25 @@ class ShellEscapes(Stage):
                 self._originals["system_piped"](expanded)
 
     def _getoutput(self, cmd: str, split: bool = True, depth: int = 0) -> object:
-        follow_choice(self._shell)
-        with self._lab_environment(cmd):
+        with self._lab_environment(cmd, self._begin_line()):
             return self._originals["getoutput"](cmd, split, depth + 1)
 
     def _with_lab_environment(self, magic: Callable[..., object]) -> Callable[..., object]:
         @wraps(magic)
         def run_script(line: str, cell: str) -> object:
-            with self._lab_environment(cell):
+            with self._lab_environment(cell, self._begin_line()):
                 return magic(line, cell)
 
         return run_script
 
-    def _lab_environment(self, command: str) -> AbstractContextManager[None]:
+    def _lab_environment(self, command: str, selection: Selection) -> AbstractContextManager[None]:
         """Put the lab's clients on PATH, and set the variables for other clients."""
         from labkit.commands.lab.shell import wrappers_without
 
-        paths = LabPaths.from_environment()
         try:
-            own = _own_programs(paths)
-            variables = _variables(paths, own)
-            path = f"{wrappers_without(own)}{os.pathsep}{os.getenv('PATH', os.defpath)}"
+            own = _own_programs(selection)
+            variables = _variables(selection, own)
+            path = f"{wrappers_without(own, selection.paths)}{os.pathsep}{os.getenv('PATH', os.defpath)}"
             changes = {name: value for name, value in variables.items() if not os.getenv(name)}
             changes["PATH"] = path
         except (LabkitError, OSError):
@@ -185,35 +187,34 @@ def _run_client(shell: InteractiveShell, command: str) -> None:
 
     from labkit.jupyter.magics.shell_line import run_shell_line
 
-    code = shell.user_ns["_exit_code"] = run_shell_line(command)
+    code = shell.user_ns["_exit_code"] = run_shell_line(command, Selection.from_environment())
     if code and getattr(shell, "system_raise_on_error", False):
         raise CalledProcessError(code, command)
 
 
-def _with_lab_clients(command: str) -> str:
+def _with_lab_clients(command: str, selection: Selection) -> str:
     """Put the lab's clients first on the PATH of a script that a chapter runs.
 
     Otherwise the script could reach the user's own engine without any notice.
     """
-    from labkit.client.ownership.actor import current
     from labkit.commands.lab.shell import environment
 
-    actor = current()
+    actor = selection.actor
     if actor and actor.chapter and _SCRIPT.match(command):
-        return f"export PATH={shlex.quote(environment()['PATH'])}; {command}"
+        return f"export PATH={shlex.quote(environment(selection)['PATH'])}; {command}"
     return command
 
 
-def _advise(command: str) -> None:
+def _advise(command: str, selection: Selection) -> None:
     from labkit.client import Client
-    from labkit.commands.advice import RuleGuard
-    from labkit.commands.advice.evidence import EngineEvidence
+    from labkit.client.diagnosis.engine_evidence import EngineEvidence
     from labkit.commands.advice.shell import advise_on_shell
+    from labkit.commands.explain import RuleGuard
     from labkit.jupyter.magics.surface import NotebookSurface
 
     with RuleGuard():
-        if advice := advise_on_shell(command, EngineEvidence(Client.from_environment)):
-            NotebookSurface().hint(advice)
+        if advice := advise_on_shell(command, EngineEvidence(lambda: Client.selected(selection))):
+            NotebookSurface(selection).hint(advice)
 
 
 def _waits_for_input(program: str, line: str) -> bool:
@@ -244,18 +245,16 @@ def _waits_for_input(program: str, line: str) -> bool:
     return bool(flags.get("interactive") and flags.get("tty") and not flags.get("detach"))
 
 
-def _own_programs(paths: LabPaths) -> dict[str, str]:
+def _own_programs(selection: Selection) -> dict[str, str]:
     """Return the installed programs that the lab must not hide, each with a notice or ""."""
-    from labkit.client.endpoint import chosen_host, defaults_to_lab, resolve
-
-    endpoint = resolve()
+    paths, endpoint = selection.paths, selection.endpoint()
     own = {
         "docker-machine": "",
         "minikube": "!minikube is your own; %minikube is the lab's cluster.",
     }
-    if defaults_to_lab():
+    if selection.engine.defaults_to_lab:
         own = {}
-    if defaults_to_lab() and not chosen_host():
+    if selection.engine.defaults_to_lab and not selection.engine.host:
         pass  # an installed client does not know the lesson's current context
     elif endpoint and endpoint.address.startswith(f"unix://{paths.run}/"):
         pass  # an installed client knows neither the lab's contexts and builder, nor a stop button
@@ -267,25 +266,28 @@ def _own_programs(paths: LabPaths) -> dict[str, str]:
         socket = inherited.DEFAULT_SOCKET
         notice = f"!docker reaches your own engine at {socket}; %docker reaches the lab."
         own |= {"docker": notice, "docker-compose": notice}
-    if chosen_kubeconfig():
+    if selection.kubeconfig:
         own["kubectl"] = ""
-    elif not inherited.is_in_lesson() and os.path.exists(os.path.expanduser("~/.kube/config")):
+    elif not selection.is_in_lesson and os.path.exists(os.path.expanduser("~/.kube/config")):
         own["kubectl"] = (
             "!kubectl reaches the cluster of ~/.kube/config; %kubectl reaches the lab's."
         )
     return {program: notice for program, notice in own.items() if shutil.which(program)}
 
 
-def _variables(paths: LabPaths, own: dict[str, str]) -> dict[str, str]:
+def _variables(selection: Selection, own: dict[str, str]) -> dict[str, str]:
     """Return the variables that lead other clients, such as helm or a Python script, to the lab."""
-    from labkit.client.endpoint import IMPLICIT_HOST_VARIABLE, chosen_host, resolve
     from labkit.commands.terminal import IN_CELL_VARIABLE
 
     variables = {IN_CELL_VARIABLE: "1"}
     variables["BUILDKIT_PROGRESS"] = "plain"  # a cell cannot move the cursor up to redraw
-    endpoint = resolve()
+    paths, endpoint = selection.paths, selection.endpoint()
     address = endpoint.address if endpoint else f"unix://{paths.docker_socket}"
-    if "docker" not in own and not chosen_host() and address.startswith(f"unix://{paths.run}/"):
+    if (
+        "docker" not in own
+        and not selection.engine.host
+        and address.startswith(f"unix://{paths.run}/")
+    ):
         variables["DOCKER_HOST"] = variables[IMPLICIT_HOST_VARIABLE] = address
     if "kubectl" not in own and os.path.exists(paths.kubeconfig):
         variables["KUBECONFIG"] = str(paths.kubeconfig)

@@ -14,6 +14,7 @@ import subprocess
 import termios
 from contextlib import suppress
 
+from labkit.client.selection import Selection
 from labkit.jupyter.magics.line import Interrupted
 from labkit.jupyter.magics.surface import NotebookSurface
 
@@ -25,14 +26,14 @@ _INTERRUPTS_MAX = 3
 """The press of the stop button that kills a command which has not ended by itself."""
 
 
-def run_shell_line(command: str) -> int:
+def run_shell_line(command: str, selection: Selection) -> int:
     """Run a line and return its status as IPython does, which is negative for a signal.
 
     Raises Interrupted after an interrupted line has ended.
     """
     shell = shutil.which(os.getenv("SHELL", "sh")) or "/bin/sh"
     reader, terminal = os.openpty()
-    surface, interrupts = NotebookSurface(), 0
+    surface, interrupts = NotebookSurface(selection), 0
     try:
         termios.tcsetwinsize(terminal, (24, 80))
         process = subprocess.Popen(

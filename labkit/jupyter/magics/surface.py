@@ -21,7 +21,6 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 
 from labkit.base.errors import CommandError
 from labkit.base.output.cell_phase import Phase, phase
-from labkit.client.diagnosis.practice import is_diagnosis_withheld
 from labkit.commands.advice import OUTPUT_CHARACTERS_MAX
 from labkit.commands.surface import FOREGROUND_NOTICE, Surface, Table
 from labkit.jupyter.magics.layers import LayerBars, StepBar
@@ -32,10 +31,12 @@ from labkit.lessons.cells.kernel_selection import set_variables
 from labkit.lessons.cells.statuses import hold_advice
 from labkit.records.exam_journal import STEP_VARIABLE, note
 from labkit.records.grader_mode import is_grading
+from labkit.records.help_policy import Help
 from labkit.views.common.output import show
 from labkit.views.common.style import as_code, note_html, with_style
 
 if TYPE_CHECKING:
+    from labkit.client.selection import Selection
     from labkit.commands.compose.output.progress import ProgressRow
     from labkit.jupyter.magics.stats_chart import StatsChart
 
@@ -60,12 +61,14 @@ class NotebookSurface(Surface):
 
     def __init__(
         self,
+        selection: Selection,
         *,
         stdin: BinaryIO | None = None,
         keep: bool = False,
         can_ask: Callable[[], bool] = lambda: False,
         display: Callable[..., None] = show,
     ) -> None:
+        self._selection = selection
         self.stdin = stdin
         self.keep = keep
         self._can_ask = can_ask
@@ -181,7 +184,7 @@ class NotebookSurface(Surface):
 
     @property
     def shows_advice(self) -> bool:
-        return self.is_read and not is_diagnosis_withheld()
+        return self.is_read and self._selection.help.allows(Help.DIAGNOSIS)
 
     @property
     def is_cell(self) -> bool:
@@ -387,7 +390,7 @@ class NotebookSurface(Surface):
         from labkit.commands.docker.container.session import DETACH_KEYS
         from labkit.jupyter.magics.terminal import open_terminal
 
-        return open_terminal(words, DETACH_KEYS, self)
+        return open_terminal(words, DETACH_KEYS, self, self._selection)
 
     def _draw_bars(self) -> None:
         assert self._bars is not None
@@ -421,7 +424,13 @@ class NotebookSurface(Surface):
         is_confirmation = reply.strip().lower() in ("y", "yes", "n", "no", "")
         if shell is not None and hasattr(shell, "kernel") and is_confirmation:
             self.save_with_output({"question": question, "reply": reply})
-            note("reply", os.getenv(STEP_VARIABLE), question=question, reply=reply)
+            note(
+                "reply",
+                os.getenv(STEP_VARIABLE),
+                paths=self._selection.paths,
+                question=question,
+                reply=reply,
+            )
         return reply
 
     def _ask(self, question: str, flag: str, read: Callable[[str], str]) -> str:

@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import CommandError, Unavailable
-from labkit.client.inherited import TARGET_VARIABLES
+from labkit.client.selection import TARGET_VARIABLES, Selection
 from labkit.commands.surface import Surface
 from labkit.jupyter.magics.one_shot import without_tty
 from labkit.jupyter.server.request import ENVIRONMENT, ROUTE
@@ -122,18 +122,23 @@ def find_server() -> JupyterServer | None:
         return None
 
 
-def paste_line(words: Sequence[str], program: str = "docker") -> str:
+def paste_line(words: Sequence[str], selection: Selection, program: str = "docker") -> str:
     """Return the equivalent command line for a terminal, using the same engine."""
+    variables = selection.environment()
     chosen = [
-        f"{name}={shlex.quote(os.environ[name])}"
+        f"{name}={shlex.quote(variables[name])}"
         for name in ("LABKIT_HOME", "LABKIT_RUN", "DOCKER_HOST", "DOCKER_CONTEXT", "KUBECONFIG")
-        if name in os.environ
+        if name in variables
     ]
     return " ".join([*chosen, f"labkit {program}", shlex.join(words)])
 
 
 def open_terminal(
-    words: Sequence[str], keys: bytes, surface: Surface, program: str = "docker"
+    words: Sequence[str],
+    keys: bytes,
+    surface: Surface,
+    selection: Selection,
+    program: str = "docker",
 ) -> int:
     """Run `docker WORDS`, or another client, in a terminal shown in the cell.
 
@@ -150,9 +155,9 @@ def open_terminal(
     try:
         if server is None:
             raise Unavailable("this notebook does not run in a Jupyter server’s page")
-        session = _create_session(server, words, keys, program)
+        session = _create_session(server, words, keys, program, selection)
     except Unavailable as reason:
-        _show_paste(paste_line(words, program), reason.message)
+        _show_paste(paste_line(words, selection, program), reason.message)
         return 1
     session = _wait_until_attached(server, session, _SHOWN_AFTER_S)
     if session["state"] != "running":
@@ -160,7 +165,9 @@ def open_terminal(
         return int(session["exit_code"] or 0)
     surface.close()
     output = f"labkit-{uuid.uuid4().hex}"
-    _show_terminal(session, f"{program} {shlex.join(words)}", paste_line(words, program), output)
+    _show_terminal(
+        session, f"{program} {shlex.join(words)}", paste_line(words, selection, program), output
+    )
     within_s = _FETCHED_WITHIN_S if "run" in words[:3] else _ATTACHED_WITHIN_S
     session = _wait_until_attached(server, session, within_s)
     if without_tty(program, words):
@@ -210,18 +217,19 @@ def _text(session: dict[str, Any]) -> str:
 
 
 def _create_session(
-    server: JupyterServer, words: Sequence[str], keys: bytes, program: str
+    server: JupyterServer, words: Sequence[str], keys: bytes, program: str, selection: Selection
 ) -> dict[str, Any]:
     """Create a terminal session on the server. Raises Unavailable with the reason."""
+    variables = selection.environment()
     body = {
         "program": program,
         "words": list(words),
         "cwd": os.getcwd(),
         # An empty value hides the server's, which this kernel may have set aside.
         "environment": {
-            name: os.getenv(name, "")
+            name: variables.get(name, "")
             for name in ENVIRONMENT
-            if name in os.environ or name in TARGET_VARIABLES
+            if name in variables or name in TARGET_VARIABLES
         },
         "detach_keys": keys.decode("latin-1"),
     }

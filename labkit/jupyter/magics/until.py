@@ -76,7 +76,7 @@ def poll_output(
     subject = _OF_CONTAINER.match(" ".join(notebook.parse(command).words))
     while True:
         # Look first: a container may print what is awaited, and then exit.
-        exited = subject and exit_error(notebook.session.docker(), subject[1], "%lab until")
+        exited = subject and exit_error(notebook.docker(), subject[1], "%lab until")
         status, output = run_command(notebook, command)
         if status == _INTERRUPTED:  # the clients turn Ctrl-C into an exit status
             raise KeyboardInterrupt
@@ -92,7 +92,7 @@ def poll_output(
 def run_command(notebook: NotebookKernel, command: str) -> tuple[int, str]:
     """Run a shell command line, and return its exit status and its output, errors included."""
     buffer = BufferSurface()
-    client = notebook.session.docker()
+    client = notebook.docker()
     line = notebook.parse(command)
     if line.words[:1] == ("docker",) and not line.tail:
         status = docker_main(line.words[1:], client, buffer)

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any
 from labkit import views
 from labkit.base.dockerapi.ids import new_id
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
-from labkit.client.diagnosis.practice import is_advice_paused
-from labkit.client.ownership import current
-from labkit.client.targets.selection import DEFAULT_NODE, selected_cluster, selected_engine
+from labkit.client.targets.selection import DEFAULT_NODE, other_cluster, selected_engine
+from labkit.lessons.cells.kernel_selection import selecting
+from labkit.records.help_policy import Help
 from labkit.views.choice import choose_view
 from labkit.views.common.display import has_frontend
 from labkit.views.common.output import show
@@ -19,6 +19,7 @@ from labkit.views.examples import EXAMPLES, example_text, lacks_subject
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
+    from labkit.client.selection import Selection
     from labkit.jupyter.magics.line import NotebookKernel
     from labkit.jupyter.magics.surface import NotebookSurface
 
@@ -28,7 +29,7 @@ def view_arguments(notebook: NotebookKernel, words: list[str]) -> tuple[str, Lab
     if not words or words[0] not in views.VIEWS:
         problem = f"'{words[0]}' is not a view" if words else "%lab view needs a name"
         raise InvalidParameter(problem, hint=f"one of: {', '.join(views.VIEWS)}")
-    source = choose_view(words[0], words[1:], notebook.session.lab)
+    source = choose_view(words[0], words[1:], notebook.lab, notebook.selection)
     if source.note:
         show(source.note, note_html(escape(source.note)))
     return source.name, source.client, source.words
@@ -43,10 +44,14 @@ def run_view(notebook: NotebookKernel, words: list[str], surface: NotebookSurfac
     if name == "raft" and words[1:] and words[1].endswith(".py"):
         from labkit.jupyter.magics.own_raft import view_own_raft
 
-        notebook.session.lab()  # starts the lab, which runs the file
-        view_own_raft(words[1], words[2:])
+        notebook.lab()  # starts the lab, which runs the file
+        view_own_raft(words[1], words[2:], notebook.selection)
         return 0
-    may_offer = name in EXAMPLES and set(words[1:]) <= {"--still", "--dock"} and _is_exploring()
+    may_offer = (
+        name in EXAMPLES
+        and set(words[1:]) <= {"--still", "--dock"}
+        and _is_exploring(notebook.selection)
+    )
     try:
         arguments = view_arguments(notebook, words)
         if may_offer and lacks_subject(name, arguments[1]):
@@ -65,13 +70,12 @@ def run_view(notebook: NotebookKernel, words: list[str], surface: NotebookSurfac
     return 0
 
 
-def _is_exploring() -> bool:
+def _is_exploring(selection: Selection) -> bool:
     """Return whether an example would run in the lab, and outside any lesson or exam."""
-    if current() or is_advice_paused():
+    if selection.actor or not selection.help.allows(Help.GENERAL):
         return False
     try:
-        cluster = selected_cluster()
-        return selected_engine().node == DEFAULT_NODE and (cluster is None or cluster.is_lab)
+        return selected_engine(selection).node == DEFAULT_NODE and not other_cluster(selection)
     except LabkitError:
         return False
 
@@ -102,7 +106,7 @@ def _offer_example(notebook: NotebookKernel, name: str, reason: str, *, adds_vie
         if button.disabled:  # a double click
             return
         button.disabled, button.description = True, "Running…"
-        with output:
+        with output, selecting(notebook.selection):  # the kernel may have switched labs since
             if _run_lines(notebook, EXAMPLES[name]) and adds_view:
                 notebook.guard(add_view, keep=False)
         if notebook.exit_code:
@@ -122,6 +126,7 @@ def _run_lines(notebook: NotebookKernel, lines: tuple[str, ...]) -> bool:
     """Run magics until one fails, and return whether none did."""
     for line in lines:
         notebook.shell.run_line_magic(*line[1:].split(" ", 1))
+        notebook.exit_code = notebook.shell.user_ns["_exit_code"]
         if notebook.exit_code:
             return False
     return True

@@ -28,6 +28,17 @@ def return_to(earlier: Selection, selection: Selection) -> Selection:
     return publish(replace(earlier, chapter=chapter, owner=owner, cell_run=cell_run))
 
 
+@contextmanager
+def selecting(selection: Selection) -> Iterator[None]:
+    """Publish a selection until the block ends."""
+    previous = Selection.from_environment()
+    try:
+        publish(selection)
+        yield
+    finally:
+        publish(previous)
+
+
 def switch_owner(selection: Selection) -> Selection:
     """Publish a selection whose owner or step has changed, and return it. Raises SystemFailure.
 
@@ -38,7 +49,7 @@ def switch_owner(selection: Selection) -> Selection:
     files.record_written()
     publish(selection)
     if actor := selection.actor:
-        files.watch(actor.owner)
+        files.watch(actor.owner, selection.paths)
     return selection
 
 

@@ -15,8 +15,9 @@ from typing import TYPE_CHECKING
 from labkit.base.errors import LabkitError
 from labkit.base.lab.paths import LabPaths
 from labkit.client import inherited
-from labkit.client.kubeconfig import chosen_kubeconfig
-from labkit.client.targets.selection import selected_cluster, selected_engine
+from labkit.client.selection import TARGET_VARIABLES, Selection
+from labkit.client.targets.selection import other_cluster, selected_engine
+from labkit.lessons.cells.kernel_selection import publish
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
@@ -24,28 +25,30 @@ if TYPE_CHECKING:
 _ANNOUNCED = "_labkit_announced_targets"
 
 
-def begin_lesson(shell: InteractiveShell) -> None:
+def begin_lesson(shell: InteractiveShell, selection: Selection) -> Selection:
     """Point the kernel's clients at the lesson's lab, once per kernel. Raises LabkitError."""
-    if not (inherited.is_in_lesson() and hasattr(shell, _ANNOUNCED)):
-        if settings := inherited.set_aside(keep=_set_by_cells(shell)):
-            _say_once(inherited.notice(settings))
+    if not (selection.is_in_lesson and hasattr(shell, _ANNOUNCED)):
+        selection, settings = inherited.for_lesson(selection, keep=_set_by_cells(shell))
+        if settings:
+            _say_once(inherited.notice(settings), selection.paths)
         setattr(shell, _ANNOUNCED, [])
-    follow_choice(shell)
+    follow_choice(shell, selection)
+    return selection
 
 
-def follow_choice(shell: InteractiveShell) -> None:
-    """Print a notice if the learner has newly selected an engine or a cluster outside the lab."""
-    if not inherited.is_in_lesson():
+def follow_choice(shell: InteractiveShell, selection: Selection) -> None:
+    """Let other clients follow a lesson's selection, and say if it newly leads outside the lab."""
+    if not selection.is_in_lesson:
         return
-    inherited.update_implicit_values()
+    publish(selection)
     if not hasattr(shell, _ANNOUNCED):
         return
     targets = []
     with suppress(LabkitError):  # the command explains an invalid setting
-        if not (engine := selected_engine()).node:
+        if not (engine := selected_engine(selection)).node:
             targets.append(engine.description)
     with suppress(LabkitError):
-        if chosen_kubeconfig() and (cluster := selected_cluster()) and not cluster.is_lab:
+        if selection.kubeconfig and (cluster := other_cluster(selection)):
             targets.append(cluster.description)
     for target in targets:
         if target not in getattr(shell, _ANNOUNCED):
@@ -53,9 +56,9 @@ def follow_choice(shell: InteractiveShell) -> None:
     setattr(shell, _ANNOUNCED, targets)
 
 
-def _say_once(notice: str) -> None:
+def _say_once(notice: str, paths: LabPaths) -> None:
     """Print a notice, unless an earlier kernel of this lab has."""
-    record = LabPaths.from_environment().home / "set-aside-notice"
+    record = paths.home / "set-aside-notice"
     with suppress(OSError):
         if record.exists() and record.read_bytes() == notice.encode():
             return
@@ -75,6 +78,6 @@ def _set_by_cells(shell: InteractiveShell) -> list[str]:
     cells = "\n".join(shell.user_ns.get("_ih", ()))
     return [
         name
-        for name in inherited.TARGET_VARIABLES
+        for name in TARGET_VARIABLES
         if name in cells and f"{name}={os.getenv(name)}" not in at_start
     ]

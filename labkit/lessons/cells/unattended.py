@@ -12,9 +12,10 @@ from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.files.trees import check_depth
-from labkit.client.lesson_labs import select, temporary_lab
+from labkit.client.lesson_labs import temporary_lab
 from labkit.client.ownership.files import is_in_workdir
-from labkit.lessons.cells.kernel_selection import set_variables
+from labkit.client.selection import Selection
+from labkit.lessons.cells.kernel_selection import publish, set_variables
 from labkit.lessons.cells.pipeline import request_part
 from labkit.records.course.course_directory import builtin_course, course_files
 from labkit.records.course.files import chapter_path
@@ -52,7 +53,7 @@ def is_unattended(shell: InteractiveShell) -> bool:
     )
 
 
-def isolate(owner: str, notebook_directory: Path) -> Path:
+def isolate(owner: str, notebook_directory: Path, selection: Selection) -> Path:
     """Select an empty lab and empty progress, and return a copy of the lesson's directory.
 
     All three last as long as this process. Raises LabkitError and OSError.
@@ -68,7 +69,7 @@ def isolate(owner: str, notebook_directory: Path) -> Path:
         )
         directory = Path(parent).resolve() / source.name
         _copy_files(source, directory)
-        select(stack.enter_context(temporary_lab(owner, directory)))
+        publish(selection.in_lab(stack.enter_context(temporary_lab(owner, directory)).paths))
         # Jupyter may kill the kernel while it waits for the lab to go, so the files go first.
         stack.callback(shutil.rmtree, parent, ignore_errors=True)
         atexit.register(stack.pop_all().close)

@@ -11,6 +11,8 @@ from pathlib import Path
 
 from labkit.client import inherited
 from labkit.client.ownership import history, record
+from labkit.client.selection import Selection
+from labkit.lessons.cells.kernel_selection import publish
 from labkit.records.course.exercise_mark import has_begin_line
 from labkit.records.labs.labs import LessonLab
 
@@ -37,9 +39,9 @@ def is_begun_in_personal_lab(lab: LessonLab, notebook: Path) -> bool:
 
 
 def leave_personal_lab(lab: LessonLab) -> None:
-    """Make the exercise's objects in the selected, personal lab the learner's. None is removed."""
+    """Make the exercise's objects in the personal lab the learner's. None is removed."""
     for owner in (lab.owner, history.owner_of(lab.directory.name)):
-        record.forget(owner, record.entries(owner))
+        record.forget(owner, record.entries(owner, lab.own), lab.own)
 
 
 def has_exercise_seed(sources: Iterable[str]) -> bool:
@@ -47,8 +49,10 @@ def has_exercise_seed(sources: Iterable[str]) -> bool:
     return any(_SEED_OF_0_4 in source for source in sources)
 
 
-def set_aside_cluster(sources: Iterable[str]) -> None:
+def set_aside_cluster(sources: Iterable[str], selection: Selection) -> None:
     """Keep the first exercises off the shell's cluster. Chapters had their seed too."""
-    has_seed = any(_SEED_OF_0_1 in source for source in sources)
-    if has_seed and (settings := inherited.set_aside_cluster()):
-        print(inherited.notice(settings))
+    if any(_SEED_OF_0_1 in source for source in sources):
+        selection, settings = inherited.with_lab_cluster(selection)
+        publish(selection)
+        if settings:
+            print(inherited.notice(settings))

@@ -99,6 +99,7 @@ def start_lab(paths: LabPaths, folder: Path) -> None:
     Lessons have labs of their own, so it stops again unless it was running or has work to resume.
     """
     from labkit.client import LabClient, ensure_daemon, is_daemon_running
+    from labkit.client.selection import Selection
     from labkit.client.shutdown import shut_down_daemon
     from labkit.commands.lab.restart import is_busy, stop_if_outdated
     from labkit.lessons.copy.learner_copy import set_machine_notice
@@ -109,7 +110,7 @@ def start_lab(paths: LabPaths, folder: Path) -> None:
             message = stop_if_outdated(paths)
         if message:
             print(f"labkit: {message}", flush=True)
-        lab = LabClient(f"unix://{paths.lab_socket}")
+        lab = LabClient(Selection(paths))
         was_running = bool(message) or is_daemon_running(paths)
         with running_step("trying the lab"), contextlib.closing(lab):
             ensure_daemon(paths)

@@ -30,7 +30,9 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
 from labkit.client.ownership import history, record
+from labkit.lessons.cells.kernel_selection import publish
 from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
 from labkit.lessons.cells.statuses import collect_statuses, running_magic
 from labkit.lessons.checks.state.inventory import Inventory, Item, selected_inventory
@@ -88,9 +90,16 @@ class ExerciseHistory(Stage):
     slot = Slot.HISTORY
 
     def __init__(
-        self, shell: InteractiveShell | None, exercise: str, path: Path | None = None
+        self,
+        shell: InteractiveShell | None,
+        exercise: str,
+        path: Path | None = None,
+        *,
+        lab: LabPaths | None = None,
     ) -> None:
         self.exercise = exercise
+        self.lab = lab or LabPaths.from_environment()  # AMBIENT
+        """The lab that has the history."""
         self._optional_shell = shell
         self._owner = history.owner_of(exercise)
         self.path = path or Path(notebook_file(exercise, shell)).absolute()
@@ -120,17 +129,17 @@ class ExerciseHistory(Stage):
 
     def install(self) -> None:
         """Add the stage to the pipeline, and record the running cell, which loads labkit."""
-        entries = record.entries(self._owner)
+        entries = record.entries(self._owner, self.lab)
         # Old entries are dropped, unless there is a typed command: placing it needs them all.
         if not any(entry.kind == "command" for entry in entries):
-            record.forget(self._owner, entries[:-_MAX_ENTRIES])
+            record.forget(self._owner, entries[:-_MAX_ENTRIES], self.lab)
         history.set_command(self._command)
         pipeline_of(self._shell).add(self)
         self._begin(CellRun.of(self._shell))
 
-    def begin_in(self, directory: Path) -> None:
+    def begin_in(self, lab: LabPaths, directory: Path) -> None:
         """Continue in a newly selected lab, with the notebook in `directory`."""
-        self.path = directory / self.path.name
+        self.lab, self.path = lab, directory / self.path.name
         self._inventory = Inventory({}, is_complete=False)
         self._stamps = stamps(directory)
 
@@ -172,7 +181,7 @@ class ExerciseHistory(Stage):
         from labkit.lessons.recording.unsaved_work import current_cells
 
         saved = self._saved()
-        cells = current_cells(record.entries(self._owner), saved)
+        cells = current_cells(record.entries(self._owner, self.lab), saved)
         sources = [source for cell_id, source in cells.items() if cell_id != PANEL_CELL]
         return not {*saved.cells.values(), "%check", "%handin"}.issuperset(sources)
 
@@ -221,7 +230,9 @@ class ExerciseHistory(Stage):
 
     def added_cells(self) -> list[str]:
         """Return the IDs of the saved cells that came from an offer, and were not edited since."""
-        offers = [entry.detail for entry in record.entries(self._owner) if entry.kind == "offer"]
+        offers = [
+            entry.detail for entry in record.entries(self._owner, self.lab) if entry.kind == "offer"
+        ]
         added = []
         for cell_id, source in self._saved().cells.items():
             digest = _digest(source)
@@ -235,7 +246,7 @@ class ExerciseHistory(Stage):
         """Return the saved notebook with the cells that repeat each incident's last restart."""
         from labkit.lessons.recording.terminal_cells import TerminalWork
 
-        if not last_restarts(record.entries(self._owner)):
+        if not last_restarts(record.entries(self._owner, self.lab)):
             return notebook
         saved = replace(self._saved(), saved_at=math.inf)  # only the file's cells are packed
         work = TerminalWork(self._read(saved), saved, (), self.path.parent, only_restarts=True)
@@ -252,7 +263,7 @@ class ExerciseHistory(Stage):
     def _read(self, saved: SavedNotebook) -> History:
         from labkit.lessons.recording.typed_history import read_history
 
-        return read_history(self._owner, "\n".join(saved.cells.values()))
+        return read_history(self._owner, self.lab, "\n".join(saved.cells.values()))
 
     def _state(self) -> tuple[History, SavedNotebook, dict[str, Item]]:
         saved, inventory = self._saved(), self._take_inventory()
@@ -279,36 +290,37 @@ class ExerciseHistory(Stage):
             self._begin(cell)
 
     def _begin(self, cell: CellRun) -> None:
+        self.lab = cell.selection.paths
         self._record_effect(os.urandom(6).hex())
         self._run = os.urandom(6).hex()
         deleted = cell.metadata.get("deletedCells") or []
         pasted = self._pasted(cell.source)
         detail = {"source": cell.source, "at": time.time(), "deleted": deleted, "pasted": pasted}
         self._add(self._run, "run", cell.id or "", self.path.name, detail)
-        os.environ[history.RUN_VARIABLE] = f"{self._owner}/{self._run}"
-        if not running_exam():  # an exam collects the statuses for its own journal
+        publish(replace(cell.selection, cell_run=f"{self._owner}/{self._run}"))
+        if not running_exam(self.lab):  # an exam collects the statuses for its own journal
             self._statuses = self._cell.enter_context(collect_statuses())
         if pasted:
             metadata = {"labkit": {"pasted": pasted}}
             self._shell.display_pub.publish({"text/plain": ""}, metadata=metadata)
 
-    def finish_cell(self, _cell: CellRun) -> None:
+    def finish_cell(self, cell: CellRun) -> None:
         run, self._run = self._run, ""
-        os.environ.pop(history.RUN_VARIABLE, None)
+        self.lab = publish(replace(cell.selection, cell_run="")).paths
         if run:
             self._cell.close()
             self._record_effect(run, has_failed=any(status for _, status in self._statuses))
-            history.open_exercise(self.exercise, self.path.parent)
+            history.open_exercise(self.exercise, self.path.parent, paths=self.lab)
 
     def _pasted(self, source: str) -> list[dict[str, Any]]:
         items = without_replaced(self._known.values(), self._inventory.items.values())
         if not describe_pasted(source, items):
             return []
-        chosen = {entry.detail.get("name", "") for entry in record.entries(self._owner)}
+        chosen = {entry.detail.get("name", "") for entry in record.entries(self._owner, self.lab)}
         return describe_pasted(source, items, chosen)
 
     def _take_inventory(self) -> Inventory:
-        inventory = selected_inventory()
+        inventory = selected_inventory(self.lab)
         self._known.update(inventory.items)
         return inventory
 
@@ -343,4 +355,7 @@ class ExerciseHistory(Stage):
 
     def _add(self, step: str, kind: str, id_: str, name: str, detail: dict[str, Any]) -> None:
         with suppress(LabkitError):  # a full disk must not fail the student's cell
-            record.add(record.OwnershipEntry(self._owner, step, kind, "", id_, name, detail))
+            record.add(
+                record.OwnershipEntry(self._owner, step, kind, "", id_, name, detail),
+                paths=self.lab,
+            )

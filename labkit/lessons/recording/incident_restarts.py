@@ -25,6 +25,7 @@ from shlex import quote
 from labkit.base.errors import SystemFailure
 from labkit.client.ownership import history, record
 from labkit.client.ownership.record import OwnershipEntry
+from labkit.client.selection import Selection
 from labkit.lessons.recording.folder import read_file, work_files
 
 KIND = "restart"
@@ -91,13 +92,17 @@ def is_named_after(app: str, name: str) -> bool:
     return re.match(rf"{re.escape(app)}([-_:/.]|$)", name) is not None
 
 
-def note_restart(restart: Restart) -> None:
+def note_restart(restart: Restart, selection: Selection | None = None) -> None:
     """Add a restart to the history of the open exercise, if there is one."""
-    if current := history.current_run():
+    selection = selection or Selection.from_environment()  # AMBIENT
+    if current := history.current_run(selection):
         owner, run = current
         detail = asdict(restart) | {"at": time.time(), "run": run}
         with suppress(SystemFailure):  # a full disk must not fail the student's command
-            record.add(OwnershipEntry.event(owner, os.urandom(6).hex(), KIND, detail))
+            record.add(
+                OwnershipEntry.event(owner, os.urandom(6).hex(), KIND, detail),
+                paths=selection.paths,
+            )
 
 
 def last_restarts(entries: Sequence[OwnershipEntry]) -> dict[str, Restart]:

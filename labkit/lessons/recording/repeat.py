@@ -23,18 +23,19 @@ from pathlib import Path
 from typing import IO
 
 from labkit.base.errors import CommandError, LabkitError
+from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.base.variables import ENVIRONMENT
 from labkit.client.ownership.files import stamp
 from labkit.lessons.cells.kernel_selection import with_variables
-from labkit.lessons.checks.state.inventory import selected_engines, selected_inventory
+from labkit.lessons.checks.state.inventory import running_engines, selected_inventory
 from labkit.lessons.recording.capture import INTERRUPTED
 from labkit.lessons.recording.exported_manifests import portable_data
 from labkit.lessons.recording.folder import is_within, read_file, stamps
 from labkit.lessons.recording.lesson_cluster import start_lessons_cluster
 from labkit.lessons.toolbox.scratch import scratch_directory
 from labkit.records.grader_mode import is_grading
-from labkit.records.labs.labs import current_lab
+from labkit.records.labs.labs import lab_at
 
 _MAX_COMMAND_S = 600.0
 _MAX_UNFINISHED_S = 10.0
@@ -57,6 +58,7 @@ def as_typed(
     `files` are written, and the paths in `absent` are removed, for the duration of the block. In
     the student's own directory that would overwrite their work, so there the block runs in a copy.
     """
+    lab = LabPaths.from_environment()
     changes: dict[str, bytes | None] = dict.fromkeys(stamps(Path.cwd(), absent))
     for name, content in (files or {}).items():
         data = portable_data(os.fsencode(content))
@@ -64,9 +66,9 @@ def as_typed(
             changes[name] = data
     with ExitStack() as stack:
         if changes:
-            if not is_disposable(Path.cwd()):
-                stack.enter_context(_in_a_copy())
-            stack.enter_context(_changed(changes, executables, absent))
+            if not is_disposable(Path.cwd(), lab):
+                stack.enter_context(_in_a_copy(lab))
+            stack.enter_context(_changed(changes, executables, absent, lab))
         variables = {name: os.fsdecode(value) for name, value in (environment or {}).items()}
         stack.enter_context(with_variables(variables))
         os.makedirs(cwd, exist_ok=True)
@@ -74,23 +76,23 @@ def as_typed(
             yield
 
 
-def is_disposable(directory: Path) -> bool:
+def is_disposable(directory: Path, paths: LabPaths) -> bool:
     """Return whether a directory is the grader's, or the copy that plain papermill works in."""
-    lab = current_lab()
+    lab = lab_at(paths)
     is_copy = lab is not None and lab.is_temporary and directory.is_relative_to(lab.directory)
     return is_copy or is_grading()
 
 
-def _mounted() -> list[str]:
+def _mounted(lab: LabPaths) -> list[str]:
     """Return the paths that the lab's containers mount."""
     paths: list[str] = []
-    for item in selected_inventory().items.values():
+    for item in selected_inventory(lab).items.values():
         paths += item.binds
     return paths
 
 
 @contextmanager
-def _in_a_copy() -> Iterator[None]:
+def _in_a_copy(lab: LabPaths) -> Iterator[None]:
     """Run the block in a copy of the directory. Only its new files reach the original."""
     original = Path.cwd()
     parent = Path(tempfile.mkdtemp(prefix="typed-", dir=scratch_directory()))
@@ -102,7 +104,7 @@ def _in_a_copy() -> Iterator[None]:
             yield
     finally:
         _copy_missing(copy, original)
-        if not any(is_within(path, [str(parent)]) for path in _mounted()):
+        if not any(is_within(path, [str(parent)]) for path in _mounted(lab)):
             shutil.rmtree(parent, ignore_errors=True)
 
 
@@ -116,7 +118,10 @@ def _copy_missing(source: Path, destination: Path) -> None:
 
 @contextmanager
 def _changed(
-    changes: Mapping[str, bytes | None], executables: Collection[str], absent: Collection[str]
+    changes: Mapping[str, bytes | None],
+    executables: Collection[str],
+    absent: Collection[str],
+    lab: LabPaths,
 ) -> Iterator[None]:
     """Write or delete files for the block. Then restore those that the block has not written."""
     paths = {name: Path(name).absolute() for name in changes}
@@ -128,7 +133,7 @@ def _changed(
                 write(name, changes[name], is_executable=name in executables)
                 stack.callback(_put_back, str(path), stamp(name), previous, was_executable)
         for directory in map(os.path.abspath, filter(os.path.isdir, absent)):
-            if not any(is_within(path, [directory]) for path in _mounted()):
+            if not any(is_within(path, [directory]) for path in _mounted(lab)):
                 shutil.rmtree(directory, ignore_errors=True)
         yield
         _wait_for_readers(paths.values())
@@ -147,7 +152,7 @@ def _wait_for_readers(paths: Collection[Path]) -> None:
     def have_settled() -> bool:
         nonlocal previous, active_at
         try:
-            cpu_times = _cpu_times_ns(paths)
+            cpu_times = _cpu_times_ns(paths, lab)
         except LabkitError:  # the lab is busy, or a container was removed meanwhile
             return False
         if cpu_times != previous:
@@ -157,10 +162,10 @@ def _wait_for_readers(paths: Collection[Path]) -> None:
     wait_until(have_settled, _MAX_UNFINISHED_S, every_s=_POLL_S)
 
 
-def _cpu_times_ns(paths: Collection[Path]) -> dict[str, int]:
+def _cpu_times_ns(paths: Collection[Path], lab: LabPaths) -> dict[str, int]:
     """Return the CPU time of each running container that mounts one of these files, by its ID."""
     times = {}
-    for engine in selected_engines():
+    for engine in running_engines(lab):
         for container in engine.get("/containers/json"):
             binds = [mount["Source"] for mount in container["Mounts"] if mount["Type"] == "bind"]
             if any(is_within(str(path), binds) for path in paths):

@@ -38,9 +38,9 @@ class Store:
         self._path, self._key_file = path, key_file
 
     @classmethod
-    def of_lesson(cls, owner: str) -> Store:
+    def of_lesson(cls, owner: str, paths: LabPaths) -> Store:
         """Return a lesson's store. Its key is in the lab's home, and so survives a restart."""
-        directory = LabPaths.from_environment().home / "typed-commands"
+        directory = paths.home / "typed-commands"
         name = hashlib.sha256(owner.encode()).hexdigest()[:16]
         return cls(directory / f"{name}.jsonl", directory / "store.key")
 

@@ -16,13 +16,15 @@ from labkit.client.ownership import history, record
 from labkit.lessons.checks.card import Remark
 
 if TYPE_CHECKING:
+    from labkit.lessons.cells.lesson_entry import LessonEntry
     from labkit.lessons.recording.typed_command import TypedCommand
 
 
 class TerminalRecord:
     """The commands since the chapter's last step, without those that only print."""
 
-    def __init__(self, owner: str) -> None:
+    def __init__(self, owner: str, entry: LessonEntry) -> None:
+        self._entry = entry
         self._owner = history.owner_of(owner)
         self._since_s = time.time()
 
@@ -31,13 +33,14 @@ class TerminalRecord:
 
     def finished(self) -> list[TypedCommand]:
         """Return the commands that have ended."""
-        entries = record.entries(self._owner)
+        paths = self._entry.selection.paths
+        entries = record.entries(self._owner, paths)
         recent = {e.step for e in entries if e.kind == "command" and e.detail["at"] > self._since_s}
         if not recent:
             return []
         from labkit.lessons.recording.typed_history import read_history
 
-        commands = read_history(self._owner).commands.values()
+        commands = read_history(self._owner, paths).commands.values()
         return [c for c in commands if c.id in recent and c.status is not None]
 
     def failure_remarks(self) -> list[Remark]:

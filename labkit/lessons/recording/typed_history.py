@@ -32,25 +32,25 @@ from labkit.lessons.recording.typed_command import History, TypedCommand, read_c
 from labkit.lessons.recording.upgrade import COMMAND_VERSION, upgrade_history
 
 
-def read_history(owner: str, code: str = "") -> History:
+def read_history(owner: str, paths: LabPaths, code: str = "") -> History:
     """Return a lesson's history, given the `code` of its notebook.
 
     A command whose record cannot be read has an omission. Raises Conflict if a later labkit has
     recorded one.
     """
-    entries = record.entries(owner)
-    return upgrade_history(History(entries, _stored_commands(owner, entries)), code)
+    entries = record.entries(owner, paths)
+    return upgrade_history(History(entries, _stored_commands(owner, entries, paths)), code, paths)
 
 
 def _stored_commands(
-    owner: str, entries: Sequence[record.OwnershipEntry]
+    owner: str, entries: Sequence[record.OwnershipEntry], paths: LabPaths
 ) -> dict[str, TypedCommand]:
     starts = [entry for entry in entries if entry.kind == "command"]
     if not starts:
         return {}
     for entry in starts:
         format_version(entry.detail, COMMAND_VERSION, "the record of a typed command")
-    store, stored = Store.of_lesson(owner), {}
+    store, stored = Store.of_lesson(owner, paths), {}
     with suppress(OSError):
         stored = read_commands(store.facts(), cache(store.content))
     commands = {}

@@ -24,7 +24,7 @@ from labkit.lessons.recording.typed_command import History, TypedCommand
 COMMAND_VERSION = 1
 
 
-def upgrade_history(stored: History, code: str) -> History:
+def upgrade_history(stored: History, code: str, paths: LabPaths) -> History:
     """Return a history in today's format. `code` is that of the lesson's notebook."""
     entries = _with_command_entries(stored.entries, code)
     ends = {entry.step: entry.detail for entry in entries if entry.kind == "end"}
@@ -33,18 +33,20 @@ def upgrade_history(stored: History, code: str) -> History:
         if entry.kind != "command":
             continue
         if "version" not in entry.detail and "argv" in entry.detail:  # there was no store yet
-            commands[entry.step] = _read_command(entry, ends.get(entry.step))
+            commands[entry.step] = _read_command(entry, ends.get(entry.step), paths)
         else:
             commands[entry.step] = stored.commands[entry.step]
     return History(entries, commands, _unstamped_files(entries))
 
 
-def _read_command(start: OwnershipEntry, end: Mapping[str, Any] | None) -> TypedCommand:
+def _read_command(
+    start: OwnershipEntry, end: Mapping[str, Any] | None, paths: LabPaths
+) -> TypedCommand:
     """Read a command that 0.7.0 stored in a file of its own.
 
     If that file is missing or cannot be decrypted, only the history's `start` and `end` are used.
     """
-    detail, paths = start.detail, LabPaths.from_environment()
+    detail = start.detail
     command = TypedCommand(start.step, detail["argv"], detail["at"], detail["root"], detail["cwd"])
     try:
         fields = json.loads((paths.home / "typed-commands" / f"{start.step}.json").read_bytes())

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 from labkit.base.dockerapi.quantities import parse_bytes
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound, SystemFailure
-from labkit.client import ownership
+from labkit.client.selection import Selection
 from labkit.lessons.cells.statuses import report_status
 
 if TYPE_CHECKING:
@@ -96,7 +96,7 @@ class Box:
         self._failed_ops: set[str] = set()
         self._has_own_root = False
         labels = {}
-        if (actor := ownership.current()) and actor.chapter:
+        if (actor := self._client.selection.actor) and actor.chapter:
             labels["labkit.chapter"] = actor.chapter
         for other in self._client.json("GET", "/v1/boxes"):
             if other["name"] == name:
@@ -367,4 +367,6 @@ def connect() -> LabClient:
     """Return a client of the lab API, starting the daemon if it is not running."""
     from labkit.client import LabClient, ensure_daemon
 
-    return LabClient(f"unix://{ensure_daemon().lab_socket}")
+    selection = Selection.from_environment()
+    ensure_daemon(selection.paths)
+    return LabClient(selection)

@@ -8,6 +8,7 @@ import socket
 from labkit.base.errors import Conflict, LabkitError
 from labkit.base.lab.paths import LabPaths
 from labkit.client import Client
+from labkit.client.selection import Selection
 
 # Above the ports of common servers and those that browsers block; below Kubernetes' node ports
 # and the kernel's ephemeral ports.
@@ -39,7 +40,7 @@ def free_port(name: str, *, preferred: int | None = None) -> int:
 
 def _published_ports(paths: LabPaths) -> set[int]:
     """Return the host ports of this lab's running containers."""
-    client = Client(f"unix://{paths.docker_socket}")
+    client = Client.of_lab(Selection(paths))
     try:
         containers = client.json("GET", "/containers/json")
     except LabkitError:

@@ -6,12 +6,13 @@ from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from labkit.records.labs.labs import current_lab
+from labkit.base.lab.paths import LabPaths
+from labkit.records.labs.labs import lab_at
 
 
 def scratch_directory() -> str:
     """Return a directory that lasts as long as the lesson's lab, or without one as this process."""
-    lab = current_lab()
+    lab = lab_at(LabPaths.from_environment())
     directory = lab.paths.home / "lesson-scratch" if lab else Path(_temporary_directory().name)
     directory.mkdir(mode=0o700, exist_ok=True)
     return str(directory)

@@ -6,7 +6,8 @@ import os
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.client.ownership import current, files
+from labkit.client.ownership import files
+from labkit.client.selection import Selection
 from labkit.lessons.cells.execution import omit_traceback
 
 
@@ -15,7 +16,8 @@ def workdir() -> Path:
 
     Starting a part again moves its files to the trash.
     """
-    actor = current()
+    selection = Selection.from_environment()
+    actor = selection.actor
     if actor is None:
         raise InvalidParameter(
             "labkit.workdir() belongs in a cell of a chapter",
@@ -23,7 +25,9 @@ def workdir() -> Path:
         )
     name = files.workdir_name(actor.owner)
     try:
-        path = files.create_directory(actor.owner, files.outside_work_directories(), name)
+        path = files.create_directory(
+            actor.owner, files.outside_work_directories(), name, selection.paths
+        )
     except LabkitError as error:
         omit_traceback(error)
         raise

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from labkit.client.selection import Selection
 from labkit.client.targets.selection import selected_engine
 from labkit.lessons.cells.execution import evaluate, extension_of, hidden
 from labkit.lessons.checks.checks import Verdict, eventually, expect
@@ -50,7 +51,9 @@ class Attempt(World):
         output: str = "",
         statuses: Sequence[tuple[str, int]] = (),
     ) -> None:
-        engine = selected_engine()
+        self.selection = Selection.from_environment()
+        """The lab, engine and cluster that the cell has left selected, for the whole check."""
+        engine = selected_engine(self.selection)
         docker = BoundedHttpClient(partial(engine.client.dial, _CONNECT_TIMEOUT_S))
         super().__init__(docker, SelectedApi(engine))
         self.shell = shell

@@ -15,29 +15,27 @@ restored by running the cells with the tag `resume` again.
 
 from __future__ import annotations
 
-import os
 import re
 import threading
 from collections.abc import Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from html import escape
+from pathlib import Path
 from textwrap import indent
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.lab.paths import LabPaths
 from labkit.base.output.cell_phase import phase
 from labkit.base.output.sanitize import for_terminal
 from labkit.client import is_daemon_running, ownership
-from labkit.client.endpoint import resolve
 from labkit.client.inherited import chosen_environment
 from labkit.client.lesson_variables import record_variables
 from labkit.client.ownership import files, removal
-from labkit.client.ownership.actor import CHAPTER_VARIABLE
+from labkit.client.selection import Selection
 from labkit.client.targets.selection import selected_engine
 from labkit.lessons.cells.execution import execute, extension_of, hidden
-from labkit.lessons.cells.kernel_selection import set_variables
+from labkit.lessons.cells.kernel_selection import acting_for, publish, set_variables, switch_owner
 from labkit.lessons.cells.lesson_entry import entry_of
 from labkit.lessons.outline.lesson import Lesson, Part, Step, without_task_label
 from labkit.lessons.progress.store import parts_done, steps_done
@@ -50,7 +48,7 @@ from labkit.lessons.tutor.journal import ChapterJournal, is_between_parts, journ
 from labkit.lessons.tutor.needs import missing_need
 from labkit.lessons.tutor.shared_ports import lend_ports, return_ports
 from labkit.lessons.tutor.waits import WaitTimeoutError, run_waits, with_waits
-from labkit.records.labs.labs import current_lab
+from labkit.records.labs.labs import lab_at
 from labkit.views.common.jobs import Job
 from labkit.views.common.output import show
 from labkit.views.common.style import note_html
@@ -95,6 +93,7 @@ class ChapterState:
         self.lesson = lesson
         self.owner = f"chapter:{lesson.number}"
         self.entry = entry_of(shell)
+        self.entry.read_selection()
         self.current_part = 0
         """The part of the chapter's cell that ran last in this kernel."""
         self.is_restoring = False
@@ -116,6 +115,15 @@ class ChapterState:
         self._inherited = chosen_environment()
 
     @property
+    def selection(self) -> Selection:
+        """The selection of the running cell, or else that with which the last one ended."""
+        return self.entry.selection
+
+    @property
+    def _journal_path(self) -> Path:
+        return journal_path(self.owner, self.selection.paths)
+
+    @property
     def is_disturbed(self) -> bool:
         """Whether a step of this part has failed, or has been skipped or repeated."""
         return self._next is None
@@ -123,7 +131,7 @@ class ChapterState:
     @property
     def _is_selected(self) -> bool:
         """Whether the kernel uses the chapter's lab. A drill selects another."""
-        return current_lab() == self.entry.lab
+        return lab_at(self.selection.paths) == self.entry.lab
 
     def mark_disturbed(self) -> None:
         """Note that the lab may differ from what the next step assumes."""
@@ -145,7 +153,7 @@ class ChapterState:
         """Note the objects that the next part will need."""
         keeping = {step.id for step in self.lesson.steps if step.keep}
         with suppress(LabkitError):
-            existing = removal.existing(self.owner)
+            existing = removal.existing(self.owner, self.selection)
             self.journal.needed = {entry.id for entry in existing if entry.step in keeping}
 
     def is_begun(self, number: int) -> bool:
@@ -160,30 +168,44 @@ class ChapterState:
         is_from_top = step.id == first and not self.journal.attempted.isdisjoint(later)
         return is_from_top or step.part < self.journal.part
 
+    def missing_need(self, needs: str) -> str:
+        """Describe the first of `needs` that the machine or the engine lacks, or return ""."""
+        return missing_need(extension_of(self.shell).session, needs, self.selection)
+
     def fetch_images(self, number: int) -> None:
         """Fetch the images of a part, and those that earlier parts' `keep` cells may need."""
         extension, parts = extension_of(self.shell), self.lesson.parts
-        if not missing_need(extension.session, parts[number - 1].needs):
-            extension.fetch_images([image for part in parts[:number] for image in part.pulls])
+        if not self.missing_need(parts[number - 1].needs):
+            images = [image for part in parts[:number] for image in part.pulls]
+            extension.fetch_images(images, self.selection)
             self.journal.missing_images = list(extension.session.missing_images)
 
     def announce(self) -> None:
         """Run `%lab chapter`, which says where the chapter runs, unless it has run already."""
-        if os.getenv(CHAPTER_VARIABLE) != self.lesson.number:
+        if self.selection.chapter != self.lesson.number:
             self.shell.run_line_magic("lab", f"chapter {self.lesson.number}")
+            self.entry.read_selection()
 
     def run_preamble(self, part: Part) -> None:
         """Run the other code of a part's first cell, out of sight."""
         with self.acting(part.id), hidden(self.shell):
             execute(self.shell, part.preamble, self.shell.user_ns)
 
-    def acting(self, step_id: str) -> AbstractContextManager[None]:
-        """Record the objects that the block creates as the chapter's."""
-        return ownership.acting_for(self.owner, step_id)
+    @contextmanager
+    def acting(self, step_id: str) -> Iterator[None]:
+        """Record the objects that the block's code creates as the chapter's."""
+        try:
+            with acting_for(self.entry.read_selection(), self.owner, step_id):
+                yield
+        finally:
+            self.entry.read_selection()
 
     def act_for_learner(self) -> None:
         """Record the objects that are created from now on as the learner's."""
-        ownership.act_for(None)
+        self._act_for(None)
+
+    def _act_for(self, owner: str | None, step_id: str = "") -> None:
+        self.entry.selection = switch_owner(self.entry.read_selection().acting_for(owner, step_id))
 
     def is_solved_already(self, step: Step) -> bool:
         """Return whether a gap of the current part was solved, in its cell or elsewhere."""
@@ -194,15 +216,16 @@ class ChapterState:
         """Mark the state as disturbed if the block, a learner's own cell, changes it."""
         before = None if self.is_disturbed else self._take_fingerprint()
         yield
+        self.entry.read_selection()
         if before is None or before != self._take_fingerprint():
             self.mark_disturbed()
 
     def _take_fingerprint(self) -> str | None:
         """Return the fingerprint of the chapter's objects, without starting a lab that is down."""
-        if selected_engine().node and not is_daemon_running(LabPaths.from_environment()):
+        if selected_engine(self.selection).node and not is_daemon_running(self.selection.paths):
             return None
         try:
-            return ownership.fingerprint(self.owner)
+            return ownership.fingerprint(self.owner, self.selection)
         except LabkitError:
             return None
 
@@ -232,13 +255,14 @@ class ChapterState:
         while self._jobs:
             self._jobs.pop().stop()
         set_variables(self._original_variables)
+        self.entry.read_selection()
         self._original_variables.clear()
         self._seen_variables = _client_variables()
 
     def leave_missing_context(self) -> None:
         """Reset the clients if the chapter pointed them at a node that does not exist now."""
         try:
-            resolve()
+            self.selection.endpoint()
         except CommandError:
             self.mark_disturbed()
             self._reset_kernel()
@@ -247,7 +271,7 @@ class ChapterState:
 
     def load(self) -> None:
         """Continue where another kernel has stopped."""
-        path = journal_path(self.owner)
+        path = self._journal_path
         with self._journal_lock:
             stamp = files.stamp(str(path))
             if not self._is_selected or stamp == self._journal_stamp:
@@ -260,7 +284,7 @@ class ChapterState:
         self.mark_disturbed()
         self._reset_kernel()
         if self.journal.part:
-            os.environ[CHAPTER_VARIABLE] = self.lesson.number
+            publish(replace(self.selection, chapter=self.lesson.number))
             self.entry.enter(self.owner)
             for part in self.lesson.parts[: self.journal.part]:
                 self.run_preamble(part)
@@ -269,12 +293,17 @@ class ChapterState:
             for name, text in self.journal.outputs.items():
                 self.shell.user_ns[name] = extension_of(self.shell).output_type(text)
             set_variables(self.journal.environment)
+            self.entry.read_selection()
             self.note_kernel_changes(by_chapter=True)
         self._journal_stamp = stamp
 
     def _journal_from_progress(self) -> ChapterJournal:
         """Return the journal of a lab whose own is missing or damaged."""
-        recorded = [e for e in ownership.entries(self.owner) if not e.detail.get("is_cache")]
+        recorded = [
+            e
+            for e in ownership.entries(self.owner, self.selection.paths)
+            if not e.detail.get("is_cache")
+        ]
         creating = {entry.step for entry in recorded}
         if not any(creating):
             return ChapterJournal()
@@ -304,7 +333,7 @@ class ChapterState:
 
     def save_journal(self) -> None:
         """Store the journal without reading the kernel's variables, so any thread may call this."""
-        path = journal_path(self.owner)
+        path = self._journal_path
         with self._journal_lock:
             if self._owns_journal:
                 self.journal.can_stop = is_between_parts(self.lesson, self.journal)
@@ -315,7 +344,7 @@ class ChapterState:
     @property
     def _owns_journal(self) -> bool:
         """Whether the file is the one we last saw. Another kernel or a reset may replace it."""
-        stamp = files.stamp(str(journal_path(self.owner)))
+        stamp = files.stamp(str(self._journal_path))
         return self._is_selected and stamp == self._journal_stamp
 
     def _shell_variables(self) -> dict[str, str]:
@@ -363,7 +392,7 @@ class ChapterState:
 
     def _note_daemon(self) -> None:
         """Notice a restart of the lab, which ends boxes and controllers."""
-        stamp = files.stamp(str(LabPaths.from_environment().pid_file))
+        stamp = files.stamp(str(self.selection.paths.pid_file))
         if stamp != self._daemon_stamp:
             self._daemon_stamp = stamp
             self._in_kernel.clear()
@@ -372,7 +401,7 @@ class ChapterState:
         source = without_task_label(self.journal.answers.get(step.id, step.source))
         # If it fails, so does the cell that needs it, which then says how to start again.
         with self.acting(step.id), hidden(self.shell), suppress(Exception):
-            if not missing_need(extension_of(self.shell).session, step.needs):
+            if not self.missing_need(step.needs):
                 execute(self.shell, source, self.shell.user_ns)
         self._in_kernel.add(step.id)
 
@@ -405,13 +434,13 @@ class ChapterState:
             self.journal.done.discard(step.id)
         if appended := self.journal.appended.pop(step.id, None):
             remove_appended(*appended)
-        removed, kept, failed = ownership.remove(self.owner, step.id)
+        removed, kept, failed = ownership.remove(self.owner, step.id, selection=self.selection)
         if step.gap is not None:
             with self.acting(f"{step.id}/undo"):
                 if note := undo_gap(self.shell, step.gap):
                     show_note(note)
             if step.gap.undo_actions and (kept or failed):  # the undo may have released them
-                removed += ownership.remove(self.owner, step.id).removed
+                removed += ownership.remove(self.owner, step.id, selection=self.selection).removed
         if names := removal.describe(removed):
             text = for_terminal(f"removed what this cell's last run created: {names}")
             show(text, note_html(escape(text)))
@@ -465,7 +494,7 @@ class ChapterState:
             self.journal.needed.clear()
             self.journal.repeated = ""
         self.save()
-        ownership.act_for(self.owner, self.lesson.parts[number - 1].id)
+        self._act_for(self.owner, self.lesson.parts[number - 1].id)
         return rerun
 
     def _can_go_on(self, number: int) -> bool:
@@ -475,10 +504,14 @@ class ChapterState:
         required = self.lesson.kept_before(number)
         if number == self.journal.part + 1:
             self._catch_up(required)
-        needed = [e for e in ownership.entries(self.owner) if e.id in self.journal.needed]
+        needed = [
+            e
+            for e in ownership.entries(self.owner, self.selection.paths)
+            if e.id in self.journal.needed
+        ]
         if undone := [step for step in required if step.id not in self.journal.done]:
             reason = f"the result of {undone[0].title}"
-        elif gone := removal.missing(needed):
+        elif gone := removal.missing(needed, self.selection):
             reason = removal.describe(gone)
         else:
             return True
@@ -533,10 +566,10 @@ class ChapterState:
         self._reset_kernel()
         if self.journal.part or self.journal.is_building:
             extension.end_activities(f"part {number} was started again")
-            previous = journal_path(self.owner)
+            previous = self._journal_path
             self.entry.start_again(self.owner)
             previous.unlink(missing_ok=True)  # a shared lab stays in place
-            self._journal_stamp = files.stamp(str(journal_path(self.owner)))
+            self._journal_stamp = files.stamp(str(self._journal_path))
             self.fetch_images(number)
         self.journal = ChapterJournal(
             is_building=True,
@@ -544,7 +577,7 @@ class ChapterState:
             missing_images=self.journal.missing_images,
         )
         self.save()
-        extension.require_names(self.lesson.number, self.lesson.parts[0].names)
+        extension.require_names(self.lesson.number, self.lesson.parts[0].names, self.selection)
         self.announce()
         rerun = self._restore(number)
         self._note_daemon()
@@ -582,7 +615,7 @@ class ChapterState:
         return self._run_hidden(step, source)
 
     def _run_hidden(self, step: Step, source: str) -> str:
-        if missing_need(extension_of(self.shell).session, step.needs):
+        if self.missing_need(step.needs):
             return ""
         self.note_source(step, source)
         code = without_task_label(with_waits(source, step))

@@ -20,7 +20,6 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from labkit.client.diagnosis.findings import Finding
-from labkit.lessons.cells.execution import extension_of
 from labkit.lessons.cells.pipeline import request_part
 from labkit.lessons.checks.card import Card, Remark
 from labkit.lessons.checks.checklist import Checklist
@@ -37,7 +36,6 @@ from labkit.lessons.tutor.feedback import (
 )
 from labkit.lessons.tutor.gaps import judge_gap
 from labkit.lessons.tutor.journal import ChapterJournal
-from labkit.lessons.tutor.needs import missing_need
 from labkit.lessons.tutor.obstacles import Obstacle
 from labkit.lessons.tutor.verdicts import Verdicts, evidence_of
 from labkit.records.course.course_panel import IN_SIGHT
@@ -88,7 +86,7 @@ class Checker:
             link = Remark("Run its first cell.", cell=first_cell)
             headline = f"There is nothing to check yet: part {step.part} has not started."
             show(Card("not checked", headline, remarks=[link]))
-        elif need := missing_need(extension_of(self.shell).session, step.needs):
+        elif need := self.state.missing_need(step.needs):
             show(Card("not judged", f"Not judged: {step.title} needs {need}."))
         else:
             self.state.current_part = step.part

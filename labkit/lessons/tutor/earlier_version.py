@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import contextlib
 import io
-import os
 import shlex
+from dataclasses import replace
 from html import escape
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.client.ownership.actor import CHAPTER_VARIABLE, act_for
+from labkit.lessons.cells.kernel_selection import publish, switch_owner
 from labkit.lessons.cells.lesson_entry import entry_of
 from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
 from labkit.lessons.copy.learner_copy import outdated_copy
@@ -47,7 +47,7 @@ def start_if_earlier(number: str, *, is_kept: bool) -> bool:
         with contextlib.redirect_stdout(io.StringIO()):
             shell.extension_manager.load_extension("labkit")
         pipeline_of(shell).add(_EarlierChapter(shell, number))
-        os.environ[CHAPTER_VARIABLE] = number
+        publish(replace(entry_of(shell).read_selection(), chapter=number))
     text = (
         f"This notebook is an earlier version of chapter {number}. Its cells still run, in order "
         "from the first, but answers are not checked or explained. "
@@ -74,9 +74,10 @@ class _EarlierChapter(Stage):
         self._is_chapters = cell.id in self._known if cell.id else not has_frontend()
         if self._is_chapters:
             self._entry.enter(self._owner)
-        act_for(self._owner if self._is_chapters else None)
+        selection = self._entry.read_selection()
+        switch_owner(selection.acting_for(self._owner if self._is_chapters else None))
 
-    def finish_cell(self, _cell: CellRun) -> None:
+    def finish_cell(self, cell: CellRun) -> None:
         if self._is_chapters:
             self._entry.note_directory()
-        act_for(None)
+        switch_owner(cell.selection.acting_for(None))

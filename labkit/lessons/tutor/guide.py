@@ -16,7 +16,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError
-from labkit.lessons.cells.execution import Recording, extension_of, record
+from labkit.lessons.cells.execution import Recording, record
 from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of, request_part
 from labkit.lessons.cells.rejection import CellRejectedError, NotRunError
 from labkit.lessons.checks.card import Card, Remark
@@ -31,7 +31,6 @@ from labkit.lessons.tutor.docked_view import DockedView
 from labkit.lessons.tutor.edited_files import answer_from_file
 from labkit.lessons.tutor.gaps import judge_gap
 from labkit.lessons.tutor.journal import ChapterJournal, journal_path
-from labkit.lessons.tutor.needs import missing_need
 from labkit.lessons.tutor.part_change import enter_part, prepare_part
 from labkit.lessons.tutor.questions import question_of
 from labkit.lessons.tutor.verdicts import StepRun, Verdicts
@@ -237,7 +236,7 @@ class Guide(Stage):
                 self.state.journal.last_gap = step.id
         self.entry.enter(self.state.owner, needs_workdir=self.lesson.needs_workdir(step))
         why = step.why if cell.role == "why" else None
-        if need := missing_need(extension_of(self.shell).session, (why or step).needs):
+        if need := self.state.missing_need((why or step).needs):
             run.instead = lambda: self._skip(cell, need)
         elif why is not None:
             run.instead = lambda: show(WhyQuestion(why, self.lesson.why_key(why)))
@@ -475,5 +474,6 @@ def read_along(shell: InteractiveShell, number: str) -> None:
     if guide is None:
         guide = Guide(shell, load_lesson(number), tells=True)
         guide.checker.is_spare = True
-    guide.state.journal = ChapterJournal.read(journal_path(guide.state.owner)) or ChapterJournal()
+    path = journal_path(guide.state.owner, guide.entry.read_selection().paths)
+    guide.state.journal = ChapterJournal.read(path) or ChapterJournal()
     setattr(shell, _ATTRIBUTE, guide)

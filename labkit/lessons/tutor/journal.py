@@ -17,9 +17,9 @@ from labkit.base.lab.paths import LabPaths
 from labkit.lessons.outline.lesson import Lesson, Step
 
 
-def journal_path(owner: str, paths: LabPaths | None = None) -> Path:
-    """Return the file of a chapter's journal, by default in the selected lab."""
-    return (paths or LabPaths.from_environment()).home / "owners" / f"{owner}.journal"
+def journal_path(owner: str, paths: LabPaths) -> Path:
+    """Return the file of a chapter's journal in a lab."""
+    return paths.home / "owners" / f"{owner}.journal"
 
 
 @dataclass

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from functools import cache
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.kubeapi.programs import find_program, installed_programs
+from labkit.base.lab.paths import LabPaths
+from labkit.client import LabClient
 from labkit.client.kustomize import find_kubectl
+from labkit.client.selection import Selection
 
 if TYPE_CHECKING:
-    from labkit.client import LabClient
     from labkit.lessons.cells.execution import LabConnections
 
 
@@ -52,51 +55,52 @@ def describe_need(need: str) -> str:
     return _NEEDS[need]
 
 
-def missing_need(session: LabConnections, needs: str) -> str:
+def missing_need(session: LabConnections, needs: str, selection: Selection) -> str:
     """Describe the first of the space-separated `needs` that this machine lacks, or return ""."""
     for need in needs.split():
         description = describe_need(need)
-        if not _is_available(session, need):
+        if not _is_available(session, need, selection):
             return description
     return ""
 
 
-def single_id_warning(session: LabConnections) -> str:
+def single_id_warning(session: LabConnections, selection: Selection) -> str:
     """Return the lab's warning that it has only one user ID, or ""."""
-    if not session.docker().lab_node:  # another engine has its own IDs
+    if not session.docker(selection).lab_node:  # another engine has its own IDs
         return ""
-    warnings: list[str] = session.lab().json("GET", "/v1/status")["warnings"]
+    warnings: list[str] = session.lab(selection).json("GET", "/v1/status")["warnings"]
     return next((text for text in warnings if text.startswith("one user id only")), "")
 
 
-def _is_available(session: LabConnections, need: str) -> bool:
+def _is_available(session: LabConnections, need: str, selection: Selection) -> bool:
     if need.startswith(_PROGRAM):
         return find_program(need.removeprefix(_PROGRAM)) is not None
     if need in _INFO_FIELDS:
-        return bool(session.docker().json("GET", "/info").get(_INFO_FIELDS[need]))
+        return bool(session.docker(selection).json("GET", "/info").get(_INFO_FIELDS[need]))
     if need == "pause":
-        return bool(session.docker().json("GET", "/info").get("CgroupDriver") != "none")
+        return bool(session.docker(selection).json("GET", "/info").get("CgroupDriver") != "none")
     if need == "lab":
         try:
-            return bool(session.docker().lab_node)
+            return bool(session.docker(selection).lab_node)
         except CommandError:  # the context's node is gone, and the cell may create it again
             return True
     if need == "overlayfs":
-        return "overlay" in session.docker().json("GET", "/info")["Driver"]
+        return "overlay" in session.docker(selection).json("GET", "/info")["Driver"]
     if need == "kustomize":
         return find_kubectl() is not None
     if need == "upstream":
         return bool(installed_programs())
-    lab = session.lab()
+    lab = session.lab(selection)
     if need == "builtin-control-plane":
         return not lab.json("GET", "/v1/kube").get("upstream")
     if need == "user-ids":
-        return not single_id_warning(session)
+        return not single_id_warning(session, selection)
     status = lab.json("GET", "/v1/status")
-    return need in _kernel_features(lab, status["started_at"])
+    return need in _kernel_features(selection.paths, status["started_at"])
 
 
 @cache
-def _kernel_features(lab: LabClient, _started_at: float) -> list[str]:
+def _kernel_features(paths: LabPaths, _started_at: float) -> list[str]:
     """Return the kernel's optional network features. A restarted lab may have another kernel."""
-    return list(lab.json("GET", "/v1/netlink/features"))
+    with closing(LabClient(Selection(paths))) as lab:
+        return list(lab.json("GET", "/v1/netlink/features"))

@@ -48,7 +48,7 @@ def prepare_next_images(state: ChapterState, number: int) -> None:
     if not (is_in_editor and is_attended(state.shell) and state.entry.lab):
         return
     with suppress(LabkitError, OSError):  # a fault in the next chapter must not stop this one
-        if selected_engine().node:
+        if selected_engine(state.selection).node:
             navigation = Navigation(load_course(course_files()), chosen_route())
             names = next_images(navigation, state.lesson, number)
             extension_of(state.shell).prefetch_images(names, state.entry.notebook_directory())

@@ -11,7 +11,6 @@ from typing import NamedTuple
 
 from labkit.base.errors import LabkitError
 from labkit.base.files.disk_space import require_free_space
-from labkit.base.lab.paths import LabPaths
 from labkit.client.lesson_labs import spare_ports
 from labkit.lessons.outline.lesson import Lesson, Step
 from labkit.lessons.tutor.attempt import Attempt
@@ -52,7 +51,7 @@ def find_obstacle(
 ) -> Obstacle | None:
     """Return what has kept a step from working, given the text of its failure."""
     try:
-        require_free_space("continue", LabPaths.from_environment().home)
+        require_free_space("continue", world.selection.paths.home)
     except LabkitError:
         return Obstacle("the disk is full", "Free some space first (`%lab status` shows how).")
     try:
@@ -98,7 +97,7 @@ def _taken_port(world: Attempt, lesson: Lesson, step: Step, evidence: str) -> Ob
     # If another program holds a lesson's port, the container gets a spare one without an error. The
     # cell's request then reaches the other program.
     ports = [str(world.variables.get(name)) for name in re.findall(r"\{(\w+)\}", step.source)]
-    foreign = [port for port in spare_ports() if str(port) in ports]
+    foreign = [port for port in spare_ports(world.selection.paths) if str(port) in ports]
     if match and match[2]:
         foreign.append(int(match[2]))
     if foreign:
@@ -110,7 +109,7 @@ def _taken_port(world: Attempt, lesson: Lesson, step: Step, evidence: str) -> Ob
         return None
     port = int(match[1])
     holder = port_holder(world, port)
-    if holder is None or creating_step(lesson, holder) == step:
+    if holder is None or creating_step(world, lesson, holder) == step:
         return None  # the answer itself publishes the port twice
     return Obstacle(
         f"the container `{holder.name}` holds port {port}",

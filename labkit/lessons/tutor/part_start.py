@@ -10,7 +10,7 @@ from labkit.lessons.progress.store import steps_done
 from labkit.lessons.tutor.banner import notice, part_banner, show
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.lessons.tutor.guide import Guide, guide_of, load_guide
-from labkit.lessons.tutor.needs import missing_need, single_id_warning
+from labkit.lessons.tutor.needs import single_id_warning
 from labkit.lessons.tutor.next_images import prepare_next_images
 from labkit.lessons.tutor.outdated import changed_output_warning
 
@@ -53,8 +53,10 @@ def start_part(place: str, *, tells: bool) -> None:
         restored = guide.restore(part.number)
         if tells and not is_begun:  # the learner's cell has only the line that starts the part
             execute(shell, part.preamble, shell.user_ns)
-        need = missing_need(extension_of(shell).session, part.needs)
-        warning = "" if need else single_id_warning(extension_of(shell).session)
+        need = guide.state.missing_need(part.needs)
+        warning = (
+            "" if need else single_id_warning(extension_of(shell).session, guide.state.selection)
+        )
     except LabkitError as error:
         omit_traceback(error)
         raise

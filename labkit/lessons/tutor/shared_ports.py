@@ -27,10 +27,10 @@ def port_holder(world: Attempt, port: int) -> Container | None:
     return None
 
 
-def creating_step(lesson: Lesson, container: Container) -> Step | None:
+def creating_step(world: Attempt, lesson: Lesson, container: Container) -> Step | None:
     """Return the step whose cell, check or undoing created a container."""
     steps = {step.id: step for step in lesson.steps}
-    for entry in ownership.entries(f"chapter:{lesson.number}"):
+    for entry in ownership.entries(f"chapter:{lesson.number}", world.selection.paths):
         if entry.id == container.id:
             return steps.get(entry.step.partition("/")[0])
     return None
@@ -45,7 +45,7 @@ def lend_ports(world: Attempt, lesson: Lesson, step: Step, journal: ChapterJourn
         port = world.variables.get(name)
         if not isinstance(port, int) or not (holder := port_holder(world, port)):
             continue
-        creator = creating_step(lesson, holder)
+        creator = creating_step(world, lesson, holder)
         if (creator is None or creator.part > step.part) and _stop(world, holder):
             if port not in journal.lent_ports.values():
                 journal.lent_ports[holder.id] = port
@@ -67,6 +67,9 @@ def return_ports(world: Attempt, journal: ChapterJournal) -> None:
 
 def _stop(world: Attempt, container: Container) -> bool:
     """Stop a container, unless that would remove it or it is on another engine than the lab's."""
-    if container.details["HostConfig"].get("AutoRemove") or not selected_engine().node:
+    if (
+        container.details["HostConfig"].get("AutoRemove")
+        or not selected_engine(world.selection).node
+    ):
         return False
     return not world.run(f"docker stop {container.id}").exit_code

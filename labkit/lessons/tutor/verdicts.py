@@ -99,7 +99,7 @@ class Verdicts:
         self.evidence: dict[str, Attempt] = {}
         self.added_cells: deque[tuple[str, Recording]] = deque(maxlen=_ADDED_CELLS)
         """The learner's own cells since the last step. One of them may hold an answer."""
-        self.terminal = TerminalRecord(state.owner)
+        self.terminal = TerminalRecord(state.owner, state.entry)
         self.detours = Detours(state, self.terminal)
         self._misses: dict[str, int] = {}
         self._finished_part = 0

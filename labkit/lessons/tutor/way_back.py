@@ -88,7 +88,7 @@ def _run_all(commands: Sequence[str], world: Attempt) -> bool:
         if command.startswith("%"):
             status = world.run(command[1:]).exit_code
         else:  # not as a magic, which would expand `{…}` in an object's name
-            status = run_command(command, terminal_environment()).status
+            status = run_command(command, terminal_environment(world.selection)).status
         if status:
             return False
     return True

@@ -8,18 +8,15 @@ exam.
 from __future__ import annotations
 
 import hashlib
-import os
 import shlex
 import subprocess
 import threading
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any, NamedTuple, Protocol
 
-from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
-from labkit.client.ownership.actor import OWNER_VARIABLE
-from labkit.client.ownership.history import RUN_VARIABLE
+from labkit.client.selection import Selection
 from labkit.commands.lab.shell import exec_line
 from labkit.commands.terminal import IN_CELL_VARIABLE
 from labkit.records.exam_journal import STEP_VARIABLE, VIEW_HOME_VARIABLE
@@ -115,12 +112,12 @@ def action(
     }
 
 
-def terminal_environment() -> dict[str, str]:
-    """Return this process's environment, without what marks a command as part of a cell."""
-    of_cell = (RUN_VARIABLE, STEP_VARIABLE, IN_CELL_VARIABLE)
-    environment = {name: value for name, value in os.environ.items() if name not in of_cell}
-    home = str(LabPaths.from_environment().home)
-    return environment | {OWNER_VARIABLE: "", VIEW_HOME_VARIABLE: home}
+def terminal_environment(selection: Selection) -> dict[str, str]:
+    """Return the environment of a command that the learner types, and that is part of no cell."""
+    environment = replace(selection.acting_for(None), cell_run="").environment()
+    for name in (STEP_VARIABLE, IN_CELL_VARIABLE):
+        environment.pop(name, None)
+    return environment | {VIEW_HOME_VARIABLE: str(selection.paths.home)}
 
 
 def begin_action(command: str) -> str:

@@ -182,7 +182,7 @@ class LiveView(View):
     Each rendering in the browser sends a `beat` at once and every ten seconds while visible, and
     `gone` when it is out of sight. A browser that disappears is detected by a timeout. Polling
     slows down while nothing changes and no cell runs. It is for what the lab does not notice, such
-    as a process that writes a file: of all other changes, `lab` notifies the view at once.
+    as a process that writes a file: of all other changes, the lab notifies the view at once.
 
     The state may offer `actions` (actions.py). If `fetch` lays a drawing out, it reads `pane`, and
     is called again when that changes.
@@ -193,14 +193,13 @@ class LiveView(View):
     ) -> None:
         self._fetch = fetch
         self._pane = pane
-        self._environment = terminal_environment()
-        """An action is for the lab and the engine that the view shows, whatever is selected now."""
+        self._environment: Mapping[str, str] = {}
         self._lock = threading.Lock()
         self._last_heartbeats: dict[str, float] = {}
         self._thread: threading.Thread | None = None
         self._listener: threading.Thread | None = None
         self._notified = threading.Event()
-        self.lab: LabClient | None = None
+        self._lab: LabClient | None = None
         self._stopped = threading.Event()
         self._refresh_lock = threading.Lock()
         """Held during a refresh, so that no older state is drawn after the view is frozen."""
@@ -210,6 +209,10 @@ class LiveView(View):
         _kernel.watch()
         self.on_msg(self._heard)
         _live_views.add(self)
+
+    def attach(self, lab: LabClient) -> None:
+        """Follow a lab's changes, and run actions with its client's selection, not the kernel's."""
+        self._lab, self._environment = lab, terminal_environment(lab.selection)
 
     def refresh(self) -> None:
         """Fetch the state from the daemon once and update the view."""
@@ -282,7 +285,8 @@ class LiveView(View):
             self._in_background(self.refresh)
 
     def _begin_action(self, action_id: object, view_id: str) -> None:
-        actions = () if self._stopped.is_set() else self.state.get("actions", ())
+        is_live = self._lab is not None and not self._stopped.is_set()
+        actions = self.state.get("actions", ()) if is_live else ()
         offered = next((entry for entry in actions if entry["id"] == action_id), None)
         if offered is None:
             objection = "That action is no longer offered, because the lab has changed."
@@ -310,8 +314,8 @@ class LiveView(View):
     def _start_polling(self) -> None:
         if not self.is_polling and not self._stopped.is_set():
             self._thread = self._in_background(self._poll)
-        if self.lab is not None and self._listener is None:
-            self._listener = self._in_background(self._listen, self.lab)
+        if self._lab is not None and self._listener is None:
+            self._listener = self._in_background(self._listen, self._lab)
 
     def _listen(self, lab: LabClient) -> None:
         seen = -1

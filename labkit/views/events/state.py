@@ -49,10 +49,9 @@ class EventFeed:
         if isinstance(self._client, PublicApiSource):
             response = self._client.json("GET", "/v1/views/events")
             return response["events"], response["now_ns"]
-        socket = self._client.json("GET", "/v1/status")["docker_socket"]
         until_ns = time.time_ns()
         query = {"since": _stamp(self._since_ns), "until": _stamp(until_ns)}
-        client = Client(f"unix://{socket}")
+        client = Client.of_lab(self._client.selection)
         try:
             return list(client.stream("GET", "/events", query=query)), until_ns
         finally:

@@ -11,7 +11,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from labkit.base.types import JsonDict
-from labkit.client.targets.selection import selected_engine
 from labkit.views.common import diagram
 from labkit.views.common.actions import Effect, action
 from labkit.views.common.frames import Frame, Placed, ShapePool
@@ -39,14 +38,14 @@ class Snapshot(NamedTuple):
 class Experiment:
     """The files that have a column, and the container's changes since the view was opened."""
 
-    def __init__(self) -> None:
+    def __init__(self, selected_node: str) -> None:
         self.paths: list[str] = []
         self._followed = ""
         self._written: dict[str, Entry] | None = None
         self._history: list[Snapshot] = []
         self._change: tuple[str, list[str]] | None = None
         self._is_new_change = False
-        self._selected_node = selected_engine().node
+        self._selected_node = selected_node
         """Where a `docker` command without `--context` goes: actions keep the view's engine."""
 
     def update(self, data: Data, followed: str) -> list[JsonDict]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import NotFound
+from labkit.client.targets.selection import selected_engine
 from labkit.views.common.base import LiveView, Pane, view_module
 from labkit.views.common.frames import WIDTH
 from labkit.views.layers.experiment import Experiment
@@ -36,7 +37,7 @@ class LayersView(LiveView):
         self._traced_path = ""
         self._filter = query_of(words).get("filter", "")
         self._drawn_from: object = None
-        self._experiment, pane = Experiment(), Pane()
+        self._experiment, pane = Experiment(selected_engine(client.selection).node), Pane()
 
         def ask() -> dict[str, Any]:
             query = query_of(words, sorted(self._open)) | {"filter": self._filter}

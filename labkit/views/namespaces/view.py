@@ -42,7 +42,7 @@ class NamespacesView(LiveView):
         self._drawn_from: object = None
         self._node: str | None = None
         """The node that is shown, or "" for the lab host. None until something runs."""
-        self._acts_on_lab_host = selected_engine().node == DEFAULT_NODE
+        self._acts_on_lab_host = selected_engine(client.selection).node == DEFAULT_NODE
         pane, changes = Pane(), Changes()
 
         def fetch() -> dict[str, Any]:

@@ -55,7 +55,7 @@ def choose_capture(client: LabClient, word: str, *, is_live: bool = False) -> tu
     capture = _newest_capture(client, word)
     # The last is the newest of those on an overlay network.
     services = sorted(
-        _services(), key=lambda each: (_has_overlay(each), _seconds(each["CreatedAt"]))
+        _services(client), key=lambda each: (_has_overlay(each), _seconds(each["CreatedAt"]))
     )
     names = [service["Spec"]["Name"] for service in services]
     if capture and word not in names:
@@ -72,7 +72,7 @@ def send_request(client: LabClient, word: str, *, is_live: bool = False) -> str:
 
     With `is_live`, the capture of a standalone container goes on, for the user's own traffic.
     """
-    service = wait_for_tasks(word)
+    service = wait_for_tasks(client, word)
     try:
         return str(
             client.json("POST", "/v1/captures/request", {"target": word, "live": is_live})["id"]
@@ -93,11 +93,11 @@ def send_request(client: LabClient, word: str, *, is_live: bool = False) -> str:
     )
 
 
-def wait_for_tasks(word: str) -> JsonDict | None:
+def wait_for_tasks(client: LabClient, word: str) -> JsonDict | None:
     """Give the tasks of a new service time to start, and return the service that `word` names."""
     deadline = time.monotonic() + _STARTING_S
     while True:
-        services = _services()
+        services = _services(client)
         service = _service(services, word)
         # Another word may name a stack or a network, and so any of them.
         awaited = [service] if service else list(filter(_has_overlay, services))
@@ -106,8 +106,8 @@ def wait_for_tasks(word: str) -> JsonDict | None:
         time.sleep(0.3)
 
 
-def _services() -> list[JsonDict]:
-    return list_on_manager(Client(), "/services", {"status": True})
+def _services(client: LabClient) -> list[JsonDict]:
+    return list_on_manager(Client(client.selection), "/services", {"status": True})
 
 
 def _service(services: list[JsonDict], word: str) -> JsonDict | None:

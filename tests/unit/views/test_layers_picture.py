@@ -223,7 +223,7 @@ def _moments(experiment: Experiment, data: dict[str, Any]) -> list[Snapshot]:
 
 
 def test_the_experiment_tells_a_copy_from_a_second_write_and_a_whiteout() -> None:
-    experiment = Experiment()
+    experiment = Experiment("default")
     actions = experiment.update(_running(), "")
     assert [moment.changed for moment in _moments(experiment, _running())] == [[]]
     commands = [action["command"] for action in actions if action["group"] == "/b"]
@@ -243,7 +243,11 @@ def test_the_experiment_tells_a_copy_from_a_second_write_and_a_whiteout() -> Non
 
 
 def test_the_experiment_fills_its_pane_and_a_copy_rises_from_its_original() -> None:
-    experiment, pool, data = Experiment(), ShapePool(), _running(_deed("/b", "replaced", 4, l1=3))
+    experiment, pool, data = (
+        Experiment("default"),
+        ShapePool(),
+        _running(_deed("/b", "replaced", 4, l1=3)),
+    )
     experiment.update(data, "/b")
     (frame,) = draw_experiment(_moments(experiment, data), pool, 600, 380)
     assert 370 <= frame.height <= 380
@@ -252,7 +256,7 @@ def test_the_experiment_fills_its_pane_and_a_copy_rises_from_its_original() -> N
 
 
 def test_the_experiment_leaves_a_containers_own_files_alone() -> None:
-    experiment = Experiment()
+    experiment = Experiment("default")
     actions = experiment.update(_running(_deed("/orders.db", "added", 9)), "/orders.db")
     assert "/orders.db" in experiment.paths
     assert "/orders.db" not in [action["group"] for action in actions]
@@ -262,7 +266,7 @@ def test_the_experiment_leaves_a_containers_own_files_alone() -> None:
 def test_a_file_name_stays_one_word_of_the_command() -> None:
     data, path = _running(), "/a; reboot '<b>"
     data["layers"][0]["deeds"].append(_deed(path, "added", 1))
-    experiment, pool = Experiment(), ShapePool()
+    experiment, pool = Experiment("default"), ShapePool()
     append, delete = experiment.update(data, path)[-2:]
     assert shlex.split(shlex.split(append["command"])[-1]) == ["printf", "x", ">>", path]
     assert shlex.split(delete["command"])[-1] == path

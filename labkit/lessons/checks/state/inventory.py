@@ -80,17 +80,16 @@ def take_inventory(docker: BoundedHttpClient, lab: BoundedHttpClient) -> Invento
     return Inventory(items, is_complete)
 
 
-def selected_inventory() -> Inventory:
-    """List the objects of the selected lab, without starting it."""
-    paths = LabPaths.from_environment()
+def selected_inventory(paths: LabPaths | None = None) -> Inventory:
+    """List the objects of a lab, without starting it."""
+    paths = paths or LabPaths.from_environment()  # AMBIENT
     if not paths.lab_socket.exists():  # a lab that has never run is empty
         return Inventory({}, is_complete=not paths.host_data("default").exists())
     return take_inventory(_client(paths.docker_socket), _client(paths.lab_socket))
 
 
-def selected_engines() -> list[BoundedHttpClient]:
-    """Return the selected lab's running engines, without starting it. Raises LabkitError."""
-    paths = LabPaths.from_environment()
+def running_engines(paths: LabPaths) -> list[BoundedHttpClient]:
+    """Return a lab's running engines, without starting it. Raises LabkitError."""
     if not paths.lab_socket.exists():
         return []
     docker, lab = _client(paths.docker_socket), _client(paths.lab_socket)

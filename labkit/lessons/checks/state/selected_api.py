@@ -6,8 +6,7 @@ from collections.abc import Mapping
 from functools import cached_property
 from typing import Any
 
-from labkit.base.lab.paths import LabPaths
-from labkit.client.targets.selection import ClusterTarget, EngineTarget, NeedsLab, selected_cluster
+from labkit.client.targets.selection import ClusterTarget, EngineTarget, NeedsLab, other_cluster
 from labkit.client.targets.source import PublicApiSource
 from labkit.client.targets.views import cluster_source, engine_source
 from labkit.lessons.checks.state.bounded_http import BoundedHttpClient, connect_unix
@@ -26,14 +25,12 @@ class SelectedApi(BoundedHttpClient):
     def _connect_lab(self) -> Any:
         if not self._engine.node:
             raise NotGradableHere(self._engine.refusal("this check", "the lab").message)
-        return connect_unix(LabPaths.from_environment().lab_socket)
+        return connect_unix(self._engine.client.selection.paths.lab_socket)
 
     @cached_property
     def _other_cluster(self) -> ClusterTarget | None:
-        cluster = selected_cluster()
-        if cluster is None or cluster.is_lab:
-            return None
-        self.targets.append(cluster.description)
+        if cluster := other_cluster(self._engine.client.selection):
+            self.targets.append(cluster.description)
         return cluster
 
     @cached_property
