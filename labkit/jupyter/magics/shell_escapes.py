@@ -154,7 +154,8 @@ class ShellEscapes(Stage):
         try:
             own = _own_programs(selection)
             variables = _variables(selection, own)
-            path = f"{wrappers_without(own, selection.paths)}{os.pathsep}{os.getenv('PATH', os.defpath)}"
+            wrappers = wrappers_without(own, selection.paths)
+            path = f"{wrappers}{os.pathsep}{os.getenv('PATH', os.defpath)}"
             changes = {name: value for name, value in variables.items() if not os.getenv(name)}
             changes["PATH"] = path
         except (LabkitError, OSError):

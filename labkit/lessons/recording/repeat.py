@@ -136,10 +136,10 @@ def _changed(
             if not any(is_within(path, [directory]) for path in _mounted(lab)):
                 shutil.rmtree(directory, ignore_errors=True)
         yield
-        _wait_for_readers(paths.values())
+        _wait_for_readers(paths.values(), lab)
 
 
-def _wait_for_readers(paths: Collection[Path]) -> None:
+def _wait_for_readers(paths: Collection[Path], lab: LabPaths) -> None:
     """Wait until the containers that bind-mount these files are likely to have read them.
 
     `docker run -d` returns before its program has read anything, and the files are restored next.
