@@ -352,7 +352,7 @@ class _Chooser:
         from labkit.views.overlay.selection import wait_for_tasks
 
         assert subject.service is not None
-        wait_for_tasks(subject.service.name)
+        wait_for_tasks(self._lab, subject.service.name)
         self._facts.forget_engines()
         return next(iter(docker_subjects(self._facts, subject.word)), subject)
 

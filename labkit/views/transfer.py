@@ -117,7 +117,7 @@ def transfer(said: Any, image: str) -> None:
     query = {"of": image, "insecure": False}
     lab, docker = LabClient(selection), Client.selected(selection)
     try:
-        headers = auth_header(name.domain)
+        headers = auth_header(name.domain, selection)
         manifest = lab.request("GET", "/v1/images/manifest", query=query, headers=headers).json()
         if "manifests" in manifest:
             raise InvalidParameter(

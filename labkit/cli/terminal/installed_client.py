@@ -21,24 +21,24 @@ from labkit.records.labs.labs import lab_at
 
 def needs_own_client(program: str, argv: Sequence[str], selection: Selection) -> bool:
     """Return whether a line needs labkit's client instead of `program`."""
-    if argv[0] == "kubectl" and _opens_shared_port(CommandLine(argv)):
+    if argv[0] == "kubectl" and _opens_shared_port(CommandLine(argv), selection):
         return True
     is_exercise = bool(opened_exercise(selection.paths)[0])
     if argv[0] == "helm" or not (is_exercise or lab_at(selection.paths)):
         return False
     line = CommandLine(argv)
-    if not (line.is_valid and line.is_for_lab):
+    if not (line.is_valid and line.is_for_lab(selection)):
         return False
     if is_exercise and (line.verb == "edit" or (line.reads_input and os.isatty(0))):
         return True  # only labkit's clients record keystrokes and edits
     return argv[0] != "kubectl" and _differs_from_cell(program, line, selection)
 
 
-def _opens_shared_port(line: CommandLine) -> bool:
+def _opens_shared_port(line: CommandLine, selection: Selection) -> bool:
     """Return whether the real kubectl would open the lab's cluster to every local user unasked."""
     has_address = any(word.startswith(("--address", "--unix-socket", "-u")) for word in line.argv)
     is_listener = line.verb in ("port-forward", "proxy")
-    return is_listener and line.is_for_lab and (line.is_valid or not has_address)
+    return is_listener and line.is_for_lab(selection) and (line.is_valid or not has_address)
 
 
 def _differs_from_cell(docker: str, line: CommandLine, selection: Selection) -> bool:
@@ -61,15 +61,15 @@ def run_client(program: str, argv: Sequence[str], selection: Selection) -> int:
     """Resume the lesson's lab, which the client cannot, and run the client. Raises LabkitError."""
     line = CommandLine(argv)
     resume_lesson(selection.paths)
-    if has_daemon_died(selection.paths) and line.is_for_lab:
+    if has_daemon_died(selection.paths) and line.is_for_lab(selection):
         ensure_daemon(selection.paths)
     if argv[0] in ("kubectl", "helm"):
-        start_lessons_cluster(argv)
+        start_lessons_cluster(argv, selection)
     is_session = any(map(line.flags.get, ("stdin", "follow", "watch", "watch-only")))
     is_session |= line.verb in ("edit", "port-forward", "proxy")
     # Advice is for a person who works with the lab's cluster.
     is_read = os.isatty(1) and os.isatty(2) and not is_session
-    if argv[0] == "kubectl" and is_read and line.is_valid and line.is_for_lab:
+    if argv[0] == "kubectl" and is_read and line.is_valid and line.is_for_lab(selection):
         return run_real_kubectl(program, line)
     environment = (
         selection.environment()
@@ -77,4 +77,4 @@ def run_client(program: str, argv: Sequence[str], selection: Selection) -> int:
     if not command_recorders:
         signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # Python ignores it, and exec keeps that
         os.execve(program, [program, *argv[1:]], environment)
-    return run_program([program, *argv[1:]], reads_input=line.reads_input)
+    return run_program([program, *argv[1:]], reads_input=line.reads_input, environment=environment)

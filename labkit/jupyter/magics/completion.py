@@ -39,7 +39,7 @@ def candidates(
     if magic == "kubectl":
         return current, _kubectl(notebook, words, current)
     if magic == "swarm":
-        return current, _swarm(words, current)
+        return current, _swarm(notebook, words, current)
     if magic == "explain":
         if not words:
             return current, [("docker", "command")] if "docker".startswith(current) else []
@@ -59,14 +59,15 @@ def _kubectl(notebook: NotebookKernel, words: list[str], current: str) -> list[t
     ]
 
 
-def _swarm(words: list[str], current: str) -> list[tuple[str, str]]:
+def _swarm(notebook: NotebookKernel, words: list[str], current: str) -> list[tuple[str, str]]:
     from labkit.base.errors import LabkitError
     from labkit.commands.swarm.forwarding import complete
 
     try:
-        return [(completion.text, completion.kind) for completion in complete(words, current)]
+        completions = complete(words, current, notebook.selection)
     except (LabkitError, OSError, ValueError):
         return []
+    return [(completion.text, completion.kind) for completion in completions]
 
 
 def _lab(notebook: NotebookKernel, words: list[str], current: str) -> list[tuple[str, str]]:
@@ -78,7 +79,7 @@ def _lab(notebook: NotebookKernel, words: list[str], current: str) -> list[tuple
     elif words == ["view"]:
         completions = [(name, "view") for name in VIEWS]
     elif words == ["view", "overlay"]:
-        completions = _swarm(["service", "ps"], current)
+        completions = _swarm(notebook, ["service", "ps"], current)
     elif words == ["view", "namespaces"]:
         completions = _docker(notebook, ["top"], current)
     elif words[:2] == ["view", "layers"]:

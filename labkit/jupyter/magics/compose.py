@@ -7,7 +7,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from labkit.commands.lab.shell import run_shell
 from labkit.jupyter.magics.docker import docker_advice, show_remark, start_job
 from labkit.jupyter.magics.line import NotebookKernel
 from labkit.jupyter.magics.results import Lines, Rows
@@ -32,7 +31,7 @@ def run_compose(notebook: NotebookKernel, text: str, cell: str | None, *, keep: 
                 surface.remember_compose_file(cell)
             script = replace(line, words=tuple(words)).script(("docker", "compose"))
             if not line.background:
-                return run_shell(script, surface, stdin=stdin)
+                return notebook.run_shell(script, surface, stdin=stdin)
             job.append(start_job(notebook, f"docker compose {text}", script, stdin))
             return 0
         from labkit.commands.compose import main

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from labkit.commands.lab.shell import run_shell
 from labkit.jupyter.magics.grammar import MagicLine
 from labkit.jupyter.magics.line import NotebookKernel, docker_main
 from labkit.jupyter.magics.results import Lines, Rows
@@ -36,7 +35,8 @@ def run_docker(
 
             if not is_forwarded(line.words):
                 return _manage_swarm(notebook, line, surface)
-            notebook.words = tuple(docker_arguments(line.words, text, surface, "%swarm"))
+            argv = docker_arguments(line.words, text, surface, "%swarm", notebook.selection)
+            notebook.words = tuple(argv)
             line = replace(line, words=notebook.words)
         client = notebook.docker()  # report a daemon startup failure here, not in a panel
         if stdin is None and _session_keys(line.words, client):
@@ -47,7 +47,7 @@ def run_docker(
             job.append(start_job(notebook, f"docker {text}", line.script(["docker"]), stdin))
             return 0
         if line.tail:
-            return run_shell(line.script(["docker"]), surface, stdin=stdin)
+            return notebook.run_shell(line.script(["docker"]), surface, stdin=stdin)
         keys = _session_keys(line.words, client)
         if keys and stdin is None and not keep:
             from labkit.jupyter.magics.terminal import open_terminal
@@ -75,7 +75,7 @@ def _manage_swarm(notebook: NotebookKernel, line: MagicLine, surface: NotebookSu
 
     notebook.words = ()  # Docker's advice does not apply
     if line.tail:
-        return run_shell(line.script(["labkit", "swarm"]), surface)
+        return notebook.run_shell(line.script(["labkit", "swarm"]), surface)
     lab = LabClient(notebook.selection) if {"-h", "--help"} & set(line.words) else notebook.lab()
     return run("swarm", line.words, lab, surface, prog="")
 
@@ -115,7 +115,8 @@ def _session_keys(words: Sequence[str], client: Client) -> bytes | None:
 
 def start_job(notebook: NotebookKernel, title: str, script: str, stdin: bytes | None) -> Any:
     """Start a line in the background and show its panel."""
-    job = notebook.session.jobs.start(title.rstrip().rstrip("&").rstrip(), script, stdin=stdin)
+    title = title.rstrip().rstrip("&").rstrip()
+    job = notebook.session.jobs.start(title, script, notebook.selection, stdin=stdin)
     from labkit.views import show_panel
 
     show_panel(job)

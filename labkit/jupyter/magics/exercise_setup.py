@@ -275,7 +275,7 @@ class ExerciseSetup(Stage):
                     self._has_images = True
             except LabkitError as error:
                 cell.rejection = CellRejectedError.of(error)
-        if grade_id in self._settings.get("setup", ()):
+        if grade_id and grade_id in self._settings.get("setup", ()):
             self._acting.enter_context(acting_for(selection, f"exercise:{self._number}", grade_id))
             self._acting.enter_context(collect_advice([]))  # it would explain the planted faults
 

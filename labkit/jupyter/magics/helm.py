@@ -31,7 +31,5 @@ class HelmAlias(Alias):
         if not is_result_used():
             super().__call__(rest)  # type: ignore[no-untyped-call]
             return None
-        from labkit.commands.lab.shell import run_shell
-
-        script = f"{self._command} {rest}"
-        return self._notebook().guard(lambda surface: run_shell(script, surface), keep=True)
+        notebook, script = self._notebook(), f"{self._command} {rest}"
+        return notebook.guard(lambda surface: notebook.run_shell(script, surface), keep=True)

@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.output.cell_phase import phase
-from labkit.commands.lab.shell import run_shell
 from labkit.commands.surface import BufferSurface, Surface
 from labkit.jupyter.magics.docker import start_job
 from labkit.jupyter.magics.line import NotebookKernel
@@ -52,7 +51,7 @@ def run_kubectl(notebook: NotebookKernel, text: str, cell: str | None, *, keep: 
             job.append(start_job(notebook, f"kubectl {text}", line.script(_PROGRAM), stdin))
             return 0
         if line.tail:
-            return run_shell(line.script(_PROGRAM), surface, stdin=stdin)
+            return notebook.run_shell(line.script(_PROGRAM), surface, stdin=stdin)
         if stdin is None and not keep and needs_terminal(line.words):
             from labkit.jupyter.magics.terminal import open_terminal
 

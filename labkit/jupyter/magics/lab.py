@@ -23,8 +23,8 @@ from labkit.records.exam_journal import refuse_during_exam
 from labkit.views.common.output import show
 
 if TYPE_CHECKING:
-    from labkit.base.types import JsonDict
     from labkit.client import LabClient
+    from labkit.load.results import LoadTimeline
 
 
 _Run = Callable[[NotebookKernel, list[str], NotebookSurface], int]
@@ -136,9 +136,7 @@ def _by_shell(
     script = line.script(["labkit"])
     notebook.lab()  # report a daemon startup failure here, not in the panel
     if not line.background:
-        from labkit.commands.lab.shell import run_shell
-
-        return run_shell(script, surface)
+        return notebook.run_shell(script, surface)
     from labkit.jupyter.magics.docker import start_job
 
     job = start_job(notebook, f"lab {text}", script, None)
@@ -156,7 +154,7 @@ def run_capture(notebook: NotebookKernel, words: list[str], surface: NotebookSur
 def run_load(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.load import run
 
-    def show_picture(load: JsonDict) -> None:
+    def show_picture(load: LoadTimeline) -> None:
         from labkit.views.common.display import show_static
         from labkit.views.rollout.picture import picture_of
 
@@ -311,10 +309,10 @@ def run_route(_notebook: NotebookKernel, words: list[str], surface: NotebookSurf
     return 0
 
 
-def run_trash(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
+def run_trash(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.trash import run
 
-    return run(words, surface, "%lab trash")
+    return run(words, surface, "%lab trash", notebook.selection.paths)
 
 
 def run_source(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
@@ -392,12 +390,10 @@ def run_reset(notebook: NotebookKernel, words: list[str], surface: NotebookSurfa
     return 0
 
 
-def run_as_in_terminal(
-    _notebook: NotebookKernel, words: list[str], surface: NotebookSurface
-) -> int:
+def run_as_in_terminal(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.daemon import main
 
-    return main(words, surface)
+    return main(words, surface, notebook.selection)
 
 
 def run_kube(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:

@@ -121,6 +121,10 @@ class NotebookKernel:
         self.words, self._unfilled = line.words, line.unfilled
         return line
 
+    def run_shell(self, script: str, surface: Surface, *, stdin: bytes | None = None) -> int:
+        """Run a line of sh with this line's selection, and return its exit status."""
+        return run_shell(script, surface, stdin=stdin, selection=self.selection)
+
     def substitute(self, command: str) -> str:
         """Run `command` and return its stdout for `$(command)`. Its stderr is shown."""
         if command in ("pwd", "PWD"):  # macOS finds programs in any letter case
@@ -130,7 +134,7 @@ class NotebookKernel:
         if line.words[:1] == ("docker",) and not line.tail:
             docker_main(line.words[1:], self.docker(), surface)
         else:
-            run_shell(substitute_text(command, self.namespace), surface)
+            self.run_shell(substitute_text(command, self.namespace), surface)
         if surface.stderr:
             sys.stderr.write(surface.stderr)
         return surface.stdout

@@ -6,7 +6,6 @@ from typing import Any
 
 from labkit.commands.lab.host import is_interactive
 from labkit.commands.lab.machine_tools import translate
-from labkit.commands.lab.shell import run_shell
 from labkit.jupyter.magics.compose import run_compose
 from labkit.jupyter.magics.host import open_shell
 from labkit.jupyter.magics.line import NotebookKernel
@@ -24,6 +23,6 @@ def run_other_tool(notebook: NotebookKernel, program: str, text: str, *, keep: b
             argv = translate(program, line.words)[0][1:]
             if is_interactive(argv):
                 return open_shell(notebook, argv, surface)
-        return run_shell(line.script([program]), surface)
+        return notebook.run_shell(line.script([program]), surface)
 
     return notebook.guard(work, keep=keep, stdin=None)

@@ -8,7 +8,6 @@ from typing import NamedTuple
 
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.output.cell_phase import phase
-from labkit.commands.lab.shell import run_shell
 from labkit.commands.surface import BufferSurface
 from labkit.jupyter.magics.exited import exit_error
 from labkit.jupyter.magics.grammar import substitute_text
@@ -97,5 +96,7 @@ def run_command(notebook: NotebookKernel, command: str) -> tuple[int, str]:
     if line.words[:1] == ("docker",) and not line.tail:
         status = docker_main(line.words[1:], client, buffer)
     else:
-        status = run_shell(f"exec 2>&1\n{substitute_text(command, notebook.namespace)}", buffer)
+        status = notebook.run_shell(
+            f"exec 2>&1\n{substitute_text(command, notebook.namespace)}", buffer
+        )
     return status, buffer.stdout + buffer.stderr

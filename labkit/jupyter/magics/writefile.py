@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
-from labkit.commands.lab.shell import run_shell
 from labkit.jupyter.magics.definitions import MAGICS
 from labkit.lessons.cells.execution import execute
 from labkit.records.course.writefile_cell import split_command
@@ -45,4 +44,4 @@ def run_writefile(notebook: NotebookKernel, line: str, cell: str) -> None:
         execute(shell, command, shell.user_ns)
     else:  # a shell command needs no `!` here
         script = shell.var_expand(bare, depth=_CALLER_DEPTH)
-        notebook.guard(lambda surface: run_shell(script, surface), keep=False)
+        notebook.guard(lambda surface: notebook.run_shell(script, surface), keep=False)

@@ -13,7 +13,7 @@ import subprocess
 import sys
 import threading
 from base64 import b64encode
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -169,7 +169,11 @@ def record_run(run: Callable[[], int], add: Callable[..., None]) -> int:
 
 
 def run_program(
-    argv: Sequence[str], *, reads_input: bool, on_error: Callable[[bytes], None] | None = None
+    argv: Sequence[str],
+    *,
+    reads_input: bool,
+    environment: Mapping[str, str] | None = None,
+    on_error: Callable[[bytes], None] | None = None,
 ) -> int:
     """Run an external program, such as a real kubectl or Helm, and record its standard input.
 
@@ -181,7 +185,9 @@ def run_program(
         threading.Thread(target=_relay_input, args=(pipe,), daemon=True).start()
     stderr = subprocess.PIPE if on_error else None
     # `-f <(…)` names an inherited descriptor.
-    with subprocess.Popen(argv, stdin=stdin, stderr=stderr, bufsize=0, close_fds=False) as process:
+    with subprocess.Popen(
+        argv, stdin=stdin, stderr=stderr, env=environment, bufsize=0, close_fds=False
+    ) as process:
         signal.signal(signal.SIGTERM, lambda number, _: process.send_signal(number))
         while process.returncode is None:
             with suppress(KeyboardInterrupt):  # the terminal has sent it to the client too

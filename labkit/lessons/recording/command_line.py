@@ -18,9 +18,7 @@ from itertools import pairwise, takewhile
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
-from labkit.base.lab.paths import LabPaths
-from labkit.client.endpoint import resolve
-from labkit.client.kubeconfig import chosen_kubeconfig
+from labkit.client.selection import Selection
 from labkit.commands.grammar.flags import Flag, FlagError, FlagHelp, Flags, parse_flags
 from labkit.commands.grammar.tree import Command, Tree
 from labkit.load.request import PUBLIC_HEADERS
@@ -174,31 +172,29 @@ class CommandLine:
             return not (self.flags.get("password") or self.flags.get("input"))
         return bool(self.flags.get("interactive") or self.flags.get("stdin"))
 
-    @property
-    def is_for_lab(self) -> bool:
-        """Whether the command addresses the lab, and not another engine, cluster or registry."""
-        paths = LabPaths.from_environment()
+    def is_for_lab(self, selection: Selection) -> bool:
+        """Return whether the command addresses the lab, and not another engine, cluster or registry."""
+        paths = selection.paths
         if self.program == "helm" and self.verb in ("registry", "repo"):
             return False
         if self.program in ("kubectl", "helm"):
             words = [part for word in self._own_words for part in word.split("=", 1)]
-            config = dict(pairwise(words)).get("--kubeconfig") or chosen_kubeconfig()
+            config = dict(pairwise(words)).get("--kubeconfig") or selection.kubeconfig
             return config in ("", str(paths.kubeconfig))
         if self.verb == "login":
             return bool(re.match(r"(https?://)?(localhost|[\d.]+):", "".join(self.operands)))
         if self.program not in ("docker", "compose"):
             return True
         with suppress(LabkitError):  # the command explains a missing context
-            endpoint = resolve(
+            endpoint = selection.endpoint(
                 host=self.flags.get("host", [None])[0], context=self.flags.get("context")
             )
             return endpoint is None or endpoint.address.startswith(f"unix://{paths.run}/")
         return False
 
-    @property
-    def needs_cluster(self) -> bool:
-        """Whether this line of kubectl or Helm talks to the lab's cluster."""
-        if not self.is_valid or not self.is_for_lab or "--help" in self._own_words:
+    def needs_cluster(self, selection: Selection) -> bool:
+        """Return whether this line of kubectl or Helm talks to the lab's cluster."""
+        if not self.is_valid or not self.is_for_lab(selection) or "--help" in self._own_words:
             return False
         if self.program == "helm":
             return not {"install", "upgrade", "list", "ls"}.isdisjoint(self.operands)

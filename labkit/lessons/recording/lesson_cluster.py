@@ -2,24 +2,26 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from collections.abc import Sequence
 from contextlib import closing
 
-from labkit.base.lab.paths import LabPaths
+from labkit.base.variables import ENVIRONMENT
+from labkit.client.selection import Selection
 
 
-def start_lessons_cluster(argv: Sequence[str]) -> None:
+def start_lessons_cluster(argv: Sequence[str], selection: Selection | None = None) -> None:
     """Start the cluster for the first `kubectl` or `helm` of a lesson, as a cell does."""
-    if LabPaths.from_environment().kubeconfig.exists():
+    selection = selection or Selection.from_environment()  # AMBIENT
+    if selection.paths.kubeconfig.exists():
         return
-    from labkit.client import LabClient, ensure_daemon, inherited
+    from labkit.client import LabClient, ensure_daemon
     from labkit.lessons.recording.command_line import CommandLine
 
-    is_labs_shell = inherited.is_in_lesson() or "LABKIT_LAB" in os.environ
-    if is_labs_shell and CommandLine(argv).needs_cluster:
+    is_labs_shell = selection.is_in_lesson or "LABKIT_LAB" in ENVIRONMENT
+    if is_labs_shell and CommandLine(argv).needs_cluster(selection):
         if sys.stderr.isatty():
             print("(starting the lab's cluster)", file=sys.stderr)
-        with closing(LabClient(f"unix://{ensure_daemon().lab_socket}", timeout_s=None)) as lab:
+        ensure_daemon(selection.paths)
+        with closing(LabClient(selection, timeout_s=None)) as lab:
             lab.json("POST", "/v1/kube", {"nodes": 0, "hollow": 0})

@@ -27,6 +27,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.base.variables import ENVIRONMENT
 from labkit.client.ownership.files import stamp
+from labkit.client.selection import Selection
 from labkit.lessons.cells.kernel_selection import with_variables
 from labkit.lessons.checks.state.inventory import running_engines, selected_inventory
 from labkit.lessons.recording.capture import INTERRUPTED
@@ -259,7 +260,7 @@ def command(
     module = ["labkit.cli", program]
     if program == "helm":
         module = ["labkit.client.ownership.helm"]
-        start_lessons_cluster([program, *args])
+        start_lessons_cluster([program, *args], Selection.from_environment())
     output = tempfile.TemporaryFile()  # noqa: SIM115 - it lasts as long as the process
     with tempfile.TemporaryFile() as piped:
         piped.write(portable_data(stdin))

@@ -21,7 +21,8 @@ from labkit.base.errors import SystemFailure
 from labkit.base.files.format_version import format_version
 from labkit.base.lab.paths import LabPaths
 from labkit.client.lesson_variables import recorded_variables
-from labkit.client.ownership import history, record
+from labkit.client.ownership import record
+from labkit.client.selection import Selection
 from labkit.lessons.checks.state.inventory import Item
 from labkit.lessons.recording.capture import INTERRUPTED, record_run, stream, used_variables
 from labkit.lessons.recording.command_line import CommandLine
@@ -90,7 +91,8 @@ def record_typed(
     owner: str,
     root: Path,
     line: CommandLine,
-    run: Callable[[], int],
+    run: Callable[[Selection], int],
+    selection: Selection,
     *,
     is_installed: bool,
     objects: Collection[Item] | None = (),
@@ -101,21 +103,22 @@ def record_typed(
     other than labkit's, whose API requests cannot be recorded. `objects` are those in the lab. They
     are None in a chapter, which is never replayed, so no files or variables are stored.
     """
-    store, command_id = Store.of_lesson(owner), os.urandom(8).hex()
+    paths = selection.paths
+    store, command_id = Store.of_lesson(owner, paths), os.urandom(8).hex()
     try:
-        LabPaths.from_environment().prepare()
+        paths.prepare()
         fields = {"cwd": os.path.relpath(Path.cwd(), root), "environment": {}}
         if objects is not None:
-            fields |= _surroundings(line, root, objects, store)
+            fields |= _surroundings(line, root, objects, store, paths)
         start = store.add("command", id=command_id, line=shlex.join(line.argv), **fields)
         pasted = describe_pasted(" ".join(line.argv), objects or ())
         detail = {"at": start["at"], "is_installed": is_installed, "pasted": pasted}
         detail["version"] = COMMAND_VERSION
         entry = record.OwnershipEntry.event(owner, command_id, "command", detail)
-        record.add(entry._replace(name=line.program))
+        record.add(entry._replace(name=line.program), paths=paths)
     except (OSError, SystemFailure) as error:  # the command may be the one that frees the disk
         _warn(error)
-        return run()
+        return run(selection)
 
     def add(kind: str, **fields: Any) -> None:
         try:
@@ -123,24 +126,25 @@ def record_typed(
                 created, written = _results(start, line, root, fields["status"])
                 end = store.add(kind, id=command_id, created=created, **fields)
                 detail = {"at": end["at"], "status": end["status"], "stamps": written}
-                record.add(record.OwnershipEntry.event(owner, command_id, "end", detail))
+                record.add(
+                    record.OwnershipEntry.event(owner, command_id, "end", detail), paths=paths
+                )
             else:
                 store.add(kind, id=command_id, **fields)
         except (OSError, SystemFailure) as error:
             _warn(error)
 
-    os.environ[history.RUN_VARIABLE] = f"{owner}/{command_id}"
-    try:
-        return record_run(run, add)
-    finally:
-        del os.environ[history.RUN_VARIABLE]
+    recorded = replace(selection, cell_run=f"{owner}/{command_id}")
+    return record_run(lambda: run(recorded), add)
 
 
 def _warn(error: Exception) -> None:
     print(f"labkit: cannot record this; to hand it in, use a cell: {error}", file=sys.stderr)
 
 
-def _surroundings(line: CommandLine, root: Path, objects: Collection[Item], store: Store) -> Fact:
+def _surroundings(
+    line: CommandLine, root: Path, objects: Collection[Item], store: Store, lab: LabPaths
+) -> Fact:
     """Return the streams, variables and files that a command starts with, as fields of a fact.
 
     The contents of the files are added to the store.
@@ -164,7 +168,7 @@ def _surroundings(line: CommandLine, root: Path, objects: Collection[Item], stor
         files[name] = [version.stamp, digest, version.is_executable]
     if len(files) == MAX_FILES:  # a file that is not listed may have existed
         reads, mounts = [name for name in reads if name in files], []
-    lesson = recorded_variables(LabPaths.from_environment().home)
+    lesson = recorded_variables(lab.home)
     variables = {name: value for name, value in lesson.items() if value}
     environment = {}
     for name, value in sorted(used_variables(line).items() - variables.items()):

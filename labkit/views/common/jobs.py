@@ -14,6 +14,7 @@ import time
 from collections.abc import Callable, Iterator
 
 from labkit.base.errors import NotFound
+from labkit.client.selection import Selection
 from labkit.commands.lab.shell import popen, send_signal
 
 _KEPT_CHARACTERS = 64_000
@@ -24,7 +25,9 @@ _GRACE_S = 2.0
 class Job:
     """One command. `text` is the end of its output, `state` running, stopping, stopped or ended."""
 
-    def __init__(self, number: int, title: str, script: str, stdin: bytes | None) -> None:
+    def __init__(
+        self, number: int, title: str, script: str, stdin: bytes | None, selection: Selection
+    ) -> None:
         self.number = number
         self.title = title
         self.started_at = time.time()
@@ -40,6 +43,7 @@ class Job:
             script,
             stdin=subprocess.DEVNULL if stdin is None else subprocess.PIPE,
             stderr=subprocess.STDOUT,
+            selection=selection,
         )
         if stdin is not None and self._process.stdin is not None:
             with contextlib.suppress(BrokenPipeError):
@@ -136,10 +140,12 @@ class Jobs:
         # A client that is killed leaves its container running, as a closed terminal would.
         atexit.register(self.stop_all, wait_s=1.0, kill=True)
 
-    def start(self, title: str, script: str, *, stdin: bytes | None = None) -> Job:
+    def start(
+        self, title: str, script: str, selection: Selection, *, stdin: bytes | None = None
+    ) -> Job:
         """Start a shell command line as a background job."""
         number = len(self._jobs) + 1
-        job = self._jobs[number] = Job(number, title, script, stdin)
+        job = self._jobs[number] = Job(number, title, script, stdin, selection)
         return job
 
     def __iter__(self) -> Iterator[Job]:
