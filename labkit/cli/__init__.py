@@ -66,9 +66,13 @@ def _run(name: str, args: list[str]) -> int:
         from labkit.cli.terminal.recorded import run_recorded
         from labkit.client.selection import Selection
 
-        return run_recorded(
-            [name, *args], lambda: run([*first_args, *args]), Selection.from_environment()
-        )
+        def run_with(selection: Selection) -> int:
+            from labkit.base.variables import replace_environment
+
+            replace_environment(selection.environment())  # AMBIENT: until handlers take it
+            return run([*first_args, *args])
+
+        return run_recorded([name, *args], run_with, Selection.from_environment())
     if name in ("drill", "review", "project", "handin", "rehearse"):
         refuse_during_exam(f"labkit {name}", paths)
     return run([*first_args, *args])
@@ -87,7 +91,7 @@ def run_installed(program: str, argv: Sequence[str]) -> int:
             os.environ.pop("DOCKER_BUILDKIT", None)  # `labkit env` set it for the real client
             return main(argv)
         return run_recorded(
-            argv, lambda: run_client(program, argv, selection), selection, is_installed=True
+            argv, lambda recorded: run_client(program, argv, recorded), selection, is_installed=True
         )
 
     return _reporting_errors(run)

@@ -30,7 +30,7 @@ from labkit.views import make_view
 
 def show(name):
     notified, polling = make_view(name, LabClient()), make_view(name, LabClient())
-    polling.lab = None
+    polling._lab = None
     display(notified, polling)"""
 WATCH = """([first, text]) => {
     const views = [...document.querySelectorAll('.lkfr')].slice(first, first + 2);

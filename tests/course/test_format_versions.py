@@ -62,7 +62,7 @@ def write(path, stored):
 
 def test_the_records_of_0_10_open(tmp_path):
     run_release(RELEASES["0.10.0"], WRITE_RECORDS, tmp_path)
-    [command] = read_history("history:07").commands.values()
+    [command] = read_history("history:07", LabPaths.from_environment()).commands.values()
     assert (command.argv, command.status, command.omissions) == (["docker", "stop", "web"], 0, [])
     named = upgrade_incident_record(read_incident("volumes"), find_offer("volumes"))
     assert (named.variant_name, named.version) == ("volumes-owner", INCIDENT_VERSION)
@@ -93,7 +93,7 @@ async def test_a_later_record_is_not_taken_for_a_damaged_one(paths, later):
     for read in (
         lambda: read_incident("volumes"),
         lambda: read_records(paths),
-        lambda: read_history("history:07"),
+        lambda: read_history("history:07", LabPaths.from_environment()),
         lambda: upgrade_passes({"01/box": later}, SimpleNamespace(), {}, paths.home),
         lambda: upgrade_snapshot_record(later, paths.home / "snapshot.json"),
     ):

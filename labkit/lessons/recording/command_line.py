@@ -173,7 +173,7 @@ class CommandLine:
         return bool(self.flags.get("interactive") or self.flags.get("stdin"))
 
     def is_for_lab(self, selection: Selection) -> bool:
-        """Return whether the command addresses the lab, and not another engine, cluster or registry."""
+        """Return whether the command is for the lab, not another engine, cluster or registry."""
         paths = selection.paths
         if self.program == "helm" and self.verb in ("registry", "repo"):
             return False

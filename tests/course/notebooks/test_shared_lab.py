@@ -135,9 +135,12 @@ def test_a_separate_lab_leaves_the_learners_lab_alone(
 ) -> None:
     decoys.docker("container", "db", "create --name db busybox")
     decoys.swarm()
-    require = "require_names('90', {'containers': ['db'], 'swarm': True})"
+    require = (
+        "require_names('90', {'containers': ['db'], 'swarm': True}, Selection.from_environment())"
+    )
     sources = [
-        f"%load_ext labkit\nfrom labkit.jupyter.magics.chapter import require_names\n{require}",
+        "%load_ext labkit\nfrom labkit.jupyter.magics.chapter import Selection, require_names",
+        require,
         "%lab separate",
         f"{require}\n%lab chapter 90\n%docker swarm init\n%docker volume create db",
         "import labkit\nlabkit.answer('shared', 1)",

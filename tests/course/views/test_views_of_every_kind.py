@@ -76,7 +76,7 @@ class Scenes:
 
     def show(self, view, words):
         """Return the choice, the state and the text. The picture is kept, to be looked at."""
-        choice = choose_view(view, words.split(), lambda: self.api)
+        choice = choose_view(view, words.split(), lambda: self.api, self.api.selection)
         widget = make_view(choice.name, choice.client, choice.words)
         svg, text = widget.static()
         widget.close()

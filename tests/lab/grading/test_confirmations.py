@@ -13,7 +13,9 @@ pytestmark = pytest.mark.namespaces
 
 ASK = """\
 from labkit.jupyter.magics.surface import NotebookSurface
-assert NotebookSurface(can_ask=lambda: True).ask("Continue? [y/N] ", flag="-f") == "y"
+from labkit.client.selection import Selection
+surface = NotebookSurface(Selection.from_environment(), can_ask=lambda: True)
+assert surface.ask("Continue? [y/N] ", flag="-f") == "y"
 """
 
 

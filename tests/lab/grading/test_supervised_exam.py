@@ -116,7 +116,8 @@ def test_cells_and_terminal_work_count_in_an_instructors_exercise(room):
     notebook = room.root / "ada/task-1/task-1.ipynb"
     work = "!docker exec web sh -c 'echo {seed} > /cell'\\n%hint"
     work += "\\nfrom labkit.views.common import actions as a"
-    work += "\\na.run_command('docker volume create clicked', a.terminal_environment())"
+    work += "\\nclicks = a.terminal_environment(a.Selection.from_environment())"
+    work += "\\na.run_command('docker volume create clicked', clicks)"
     notebook.write_text(notebook.read_text().replace("# YOUR CODE HERE", work))
     room.run("jupyter execute --allow-errors --inplace task-1/task-1.ipynb")
     assert "not available during a supervised exam" in notebook.read_text()

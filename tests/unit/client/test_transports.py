@@ -18,6 +18,7 @@ from labkit.client import Client, ConnectFailed
 from labkit.client.kube import KubeClient
 from labkit.client.kube_api import KubeApi, KubeError
 from labkit.client.kubeconfig import KubeContext, read_context
+from labkit.client.selection import Selection
 from labkit.client.ssh import ssh_command
 from labkit.daemon.http.certificates import Authority
 from labkit.daemon.http.tls import Subject
@@ -127,9 +128,9 @@ def test_a_kernel_uses_changed_tls_settings(tmp_path, port, monkeypatch):
     monkeypatch.setenv("DOCKER_HOST", f"tcp://127.0.0.1:{port}")
     monkeypatch.setenv("DOCKER_TLS_VERIFY", "1")
     with pytest.raises(ConnectFailed, match="TLS handshake"):
-        session.docker().json("GET", "/info")
+        session.docker(Selection.from_environment()).json("GET", "/info")
     monkeypatch.setenv("DOCKER_CERT_PATH", str(tmp_path))
-    assert session.docker().json("GET", "/info")["token"] == ""
+    assert session.docker(Selection.from_environment()).json("GET", "/info")["token"] == ""
 
 
 def test_ssh_carries_a_stream_and_reports_its_failure(tmp_path, monkeypatch):

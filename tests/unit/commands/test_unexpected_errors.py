@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from labkit import cli
+from labkit.client.selection import Selection
 from labkit.commands.explain import RuleGuard
 from labkit.jupyter.magics.line import NotebookKernel
 from labkit.jupyter.magics.session import KernelSession
@@ -42,7 +43,7 @@ def test_a_crash_says_when_its_log_could_not_be_saved(log, capsys):
 
 def test_a_crash_in_a_magic_sets_the_exit_code_and_hides_secrets(log, capsys):
     shell = SimpleNamespace(user_ns={})
-    NotebookKernel(shell, KernelSession()).guard(crash, keep=False)
+    NotebookKernel(shell, KernelSession(), Selection.from_environment()).guard(crash, keep=False)
     output = "".join(capsys.readouterr())
     assert (shell.user_ns["_exit_code"], "internal error (ValueError)" in output) == (1, True)
     assert "s3cret" not in output + log.read_text()
@@ -51,7 +52,7 @@ def test_a_crash_in_a_magic_sets_the_exit_code_and_hides_secrets(log, capsys):
 def test_the_python_of_a_cell_keeps_its_traceback():
     cell = eval("lambda surface: 1 / 0", {"__name__": "__main__"})
     with pytest.raises(ZeroDivisionError):
-        NotebookKernel(None, KernelSession()).guard(cell, keep=False)
+        NotebookKernel(None, KernelSession(), Selection.from_environment()).guard(cell, keep=False)
 
 
 @pytest.mark.rule_raises

@@ -8,8 +8,10 @@ from typing import Any
 
 import pytest
 
+from labkit.client import LabClient
 from labkit.client.ownership.actor import OWNER_VARIABLE
 from labkit.client.ownership.history import RUN_VARIABLE
+from labkit.client.selection import Selection
 from labkit.records.course.action_marks import action_lines, matches
 from labkit.records.exam_journal import STEP_VARIABLE
 from labkit.views.common.actions import action, terminal_environment
@@ -22,6 +24,7 @@ MISTAKE = action("Mistake", ["labkit", "no such; command"])
 @pytest.fixture
 def view() -> Iterator[LiveView]:
     view = LiveView(lambda: {"actions": [VERSION, MISTAKE]})
+    view.attach(LabClient(Selection.from_environment()))
     yield view
     view.close()
 
@@ -59,7 +62,7 @@ def test_a_frozen_view_offers_nothing(view: LiveView) -> None:
 def test_an_action_is_no_part_of_the_running_cell(monkeypatch: pytest.MonkeyPatch) -> None:
     for name in (RUN_VARIABLE, STEP_VARIABLE, OWNER_VARIABLE):
         monkeypatch.setenv(name, "chapter:11/cell")
-    environment = terminal_environment()
+    environment = terminal_environment(Selection.from_environment())
     assert environment.keys().isdisjoint({RUN_VARIABLE, STEP_VARIABLE})
     assert environment[OWNER_VARIABLE] == ""
 

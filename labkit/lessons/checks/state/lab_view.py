@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, NotFound, Unsupported
 from labkit.base.kubeapi.pods import is_ready_for_traffic
@@ -13,6 +13,9 @@ from labkit.lessons.checks.state.engine_view import EngineView
 from labkit.lessons.checks.state.errors import Missing, NotGradableHere
 from labkit.lessons.checks.state.kube_api import LabKubeApi
 from labkit.lessons.checks.state.selected_api import SelectedApi
+
+if TYPE_CHECKING:
+    from labkit.load.results import LoadSummary
 
 LOAD_TEST = "%lab load"
 """The command under which a check's evidence has a load test with failed requests."""
@@ -193,14 +196,13 @@ class LabView(EngineView):
 
         results = {}
         for load in self._loads_of(service):
+            keys = ("uid", "generation", "left_alone")
+            facts = {key: value for key, value in load.items() if key in keys}
             for result in load.get("disturbances", ()):
-                facts = {
-                    key: load[key] for key in ("uid", "generation", "left_alone") if key in load
-                }
-                results[title_of(result, load)] = result | facts
+                results[title_of(result, load)] = {**result, **facts}
         return results
 
-    def _loads_of(self, service: str) -> list[dict[str, Any]]:
+    def _loads_of(self, service: str) -> list[LoadSummary]:
         if service.startswith(("deployment/", "statefulset/", "daemonset/", "pod/")):
             self._require_lab_cluster()
         return [load for load in self._lab().get("/v1/loads") if load["service"] == service]

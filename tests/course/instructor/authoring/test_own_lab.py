@@ -156,7 +156,8 @@ def test_a_chapter_knows_what_was_typed_in_its_terminal(tab):
 ACT = """
 from labkit.views.common import actions
 actions.begin_action(command := "docker network create side")
-actions.finish_action({"command": command}, actions.terminal_environment())["cell"]
+environment = actions.terminal_environment(actions.Selection.from_environment())
+actions.finish_action({"command": command}, environment)["cell"]
 """
 
 

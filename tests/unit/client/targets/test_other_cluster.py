@@ -157,13 +157,13 @@ def test_load_looks_in_the_contexts_namespace(cluster, monkeypatch):
 
 
 def test_a_view_looks_in_the_contexts_namespace():
-    assert choose_view("objects", [], None).words == ["-n", "shop"]
+    assert choose_view("objects", [], None, Selection.from_environment()).words == ["-n", "shop"]
 
 
 @pytest.mark.parametrize("view", ["namespaces", "layers", "mounts", "overlay", "packets"])
 def test_a_view_that_looks_into_a_node_says_so(view):
     with pytest.raises(NeedsLab, match=r"needs the lab's nodes.*\(context test\)"):
-        choose_view(view, ["server", "-n", "shop"], None)
+        choose_view(view, ["server", "-n", "shop"], None, Selection.from_environment())
 
 
 def test_the_commands_for_the_labs_cluster_say_that_another_is_selected():

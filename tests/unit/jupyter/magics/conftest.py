@@ -52,8 +52,8 @@ def folders(monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
 def docker(monkeypatch: pytest.MonkeyPatch) -> FakeDocker:
     fake = FakeDocker()
     monkeypatch.setattr("labkit.commands.docker_cli.main", fake.main)
-    monkeypatch.setattr(KernelSession, "docker", lambda self: fake.client)
-    monkeypatch.setattr(KernelSession, "ensure", lambda self: None)
+    monkeypatch.setattr(KernelSession, "docker", lambda self, _: fake.client)
+    monkeypatch.setattr(KernelSession, "ensure", lambda self, _: None)
     return fake
 
 

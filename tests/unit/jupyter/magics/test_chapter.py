@@ -11,6 +11,7 @@ import pytest
 from IPython.utils.capture import capture_output
 
 from labkit.base.errors import NotFound, Unavailable
+from labkit.client.selection import Selection
 from labkit.jupyter.magics import chapter, course_images
 from labkit.jupyter.magics.session import KernelSession
 from labkit.lessons.cells.execution import extension_of
@@ -49,8 +50,8 @@ def lab(shell: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> tuple[Fa
         {"id": "b2", "name": "other", "labels": {"labkit.chapter": "02"}},
     ]
     lab = FakeLab({"/v1/status": STATUS, "/v1/boxes": boxes})
-    monkeypatch.setattr(KernelSession, "docker", lambda self: docker.client())
-    monkeypatch.setattr(KernelSession, "lab", lambda self: lab.lab_client())
+    monkeypatch.setattr(KernelSession, "docker", lambda self, _: docker.client())
+    monkeypatch.setattr(KernelSession, "lab", lambda self, _: lab.lab_client())
     yield docker, lab
     os.environ.pop("LABKIT_CHAPTER", None)
 
@@ -87,7 +88,6 @@ def test_leaving_lists_what_only_carries_the_label_and_does_not_remove_it(
     assert {request.method for api in lab for request in api.requests} == {"GET", "HEAD"}
     assert "LABKIT_CHAPTER" not in os.environ
     assert run(shell, "%lab leave").stdout.startswith("chapter 01: ")  # the last cell, run twice
-    os.environ.pop("LABKIT_CHAPTER_LEFT")
 
 
 def test_without_a_chapter_there_is_nothing_to_leave(shell: Any, lab: Any) -> None:
@@ -99,13 +99,12 @@ def test_tidying_up_after_an_earlier_run_does_not_end_the_chapter(shell: Any, la
     run(shell, "%lab leave 01")
     assert os.environ["LABKIT_CHAPTER"] == "01"
     run(shell, "%lab leave")
-    os.environ.pop("LABKIT_CHAPTER_LEFT")
 
 
 def test_the_first_cell_reports_an_unreachable_lab(
     shell: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def fail(self: Any) -> Any:
+    def fail(self: Any, _selection: Any) -> Any:
         raise Unavailable("cannot start the lab: no privileges", hint="labkit doctor")
 
     monkeypatch.setattr(KernelSession, "lab", fail)
@@ -135,5 +134,5 @@ def test_the_lab_is_not_called_ready_after_an_image_has_failed(shell, lab, monke
     monkeypatch.setattr(course_images, "ensure_daemon", Mock())
     monkeypatch.setattr(course_images, "_is_offline", lambda _: True)
     for expected in ("Chapter 01 starts without redis,", "The lab is ready"):
-        extension_of(shell).fetch_images(["busybox", "redis"])
+        extension_of(shell).fetch_images(["busybox", "redis"], Selection.from_environment())
         assert run(shell, "%lab chapter 1").outputs[0].data["text/plain"].startswith(expected)

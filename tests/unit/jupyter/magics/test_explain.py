@@ -106,8 +106,8 @@ def test_explain_runs_the_command_and_shows_the_timeline(
             },
         }
     )
-    monkeypatch.setattr(KernelSession, "docker", lambda self: engine.client())
-    monkeypatch.setattr(KernelSession, "lab", lambda self: lab.lab_client())
+    monkeypatch.setattr(KernelSession, "docker", lambda self, _: engine.client())
+    monkeypatch.setattr(KernelSession, "lab", lambda self, _: lab.lab_client())
 
     def script(args: Any, client: Any, surface: Any) -> int:
         client.request("POST", "/containers/create", json={})
@@ -143,8 +143,8 @@ def test_steps_that_are_known_only_afterwards_are_asked_for_again(
     engine = FakeLab({"POST /exec/e1/start": session})
     lab = FakeLab({"/v1/views/namespaces": namespaces_example()})
     lab.on("GET", "/v1/execs/e1/timeline", unknown := NotFound("no such exec"))
-    monkeypatch.setattr(KernelSession, "docker", lambda self: engine.client())
-    monkeypatch.setattr(KernelSession, "lab", lambda self: lab.lab_client())
+    monkeypatch.setattr(KernelSession, "docker", lambda self, _: engine.client())
+    monkeypatch.setattr(KernelSession, "lab", lambda self, _: lab.lab_client())
 
     def script(args: Any, client: Any, surface: Any) -> int:
         with client.hijack("/exec/e1/start") as stream:

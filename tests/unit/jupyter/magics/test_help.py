@@ -2,6 +2,7 @@
 
 import pytest
 
+from labkit.client.selection import Selection
 from labkit.commands.docker_cli import main
 from labkit.jupyter.magics.definitions import MAGICS
 from labkit.jupyter.magics.surface import NotebookSurface
@@ -25,7 +26,7 @@ def test_an_unknown_flag_is_not_taken_for_an_exercise(shell, capsys):
 def test_progress_in_a_terminal_repeats_no_line(shell, capsys):
     shell.simple_prompt = True
     capsys.readouterr()
-    surface = NotebookSurface()
+    surface = NotebookSurface(Selection.from_environment())
     for text in ("db Created", "db Created\nweb Created", "db Started\nweb Created"):
         surface.activity([], text)
     assert capsys.readouterr().out == "db Created\nweb Created\ndb Started\n"

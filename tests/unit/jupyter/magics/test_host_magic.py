@@ -21,7 +21,7 @@ def exits_with(code: int) -> Response:
 @pytest.fixture
 def lab(shell: Any, monkeypatch: pytest.MonkeyPatch) -> FakeLab:
     lab = FakeLab({"POST /v1/host/exec": exits_with(0)})
-    monkeypatch.setattr(KernelSession, "lab", lambda self: lab.lab_client())
+    monkeypatch.setattr(KernelSession, "lab", lambda self, _: lab.lab_client())
     return lab
 
 

@@ -7,6 +7,7 @@ import time
 
 import pytest
 
+from labkit.client.selection import Selection
 from labkit.commands.surface import Table
 from labkit.jupyter.magics.line import Interrupted, NotebookKernel
 from labkit.jupyter.magics.results import Rows
@@ -28,7 +29,9 @@ def test_an_interrupt_acts_once_the_import_has_finished(tmp_path, monkeypatch):
     previous = signal.signal(signal.SIGINT, signal.default_int_handler)
     try:
         with pytest.raises(Interrupted):
-            NotebookKernel(None, KernelSession()).guard(work, keep=True)
+            NotebookKernel(None, KernelSession(), Selection.from_environment()).guard(
+                work, keep=True
+            )
     finally:
         signal.signal(signal.SIGINT, previous)
         sys.modules.pop("interrupted_module", None)

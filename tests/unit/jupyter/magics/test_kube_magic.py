@@ -10,7 +10,7 @@ from tests.support.fake_lab import FakeLab
 @pytest.fixture
 def lab(monkeypatch):
     fake = FakeLab({"/v1/kube": {"state": "absent"}, "DELETE /v1/kube": {}})
-    monkeypatch.setattr(KernelSession, "lab", lambda self: fake.lab_client())
+    monkeypatch.setattr(KernelSession, "lab", lambda self, _: fake.lab_client())
 
 
 def run(shell, cell):

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 from IPython.utils.capture import capture_output
 
+from labkit.client.selection import Selection
 from labkit.commands.lab import shell as sh
 from labkit.commands.surface import BufferSurface
 from labkit.views.common.jobs import Jobs
@@ -104,7 +105,11 @@ def test_the_stop_button_interrupts_the_whole_line() -> None:
 
 def test_a_job_runs_in_the_background_and_stops() -> None:
     jobs = Jobs()
-    job = jobs.start("count", "i=0; while :; do i=$((i+1)); echo $i; sleep 0.02; done")
+    job = jobs.start(
+        "count",
+        "i=0; while :; do i=$((i+1)); echo $i; sleep 0.02; done",
+        Selection.from_environment(),
+    )
     assert job.wait_for("3\n")
     assert job.state == "running"
     assert "running: count" in repr(job)
@@ -120,7 +125,9 @@ def test_a_job_runs_in_the_background_and_stops() -> None:
 
 def test_a_job_that_ignores_the_interrupt_is_ended() -> None:
     jobs = Jobs()
-    job = jobs.start("deaf", "trap '' INT; echo deaf; while :; do sleep 0.1; done")
+    job = jobs.start(
+        "deaf", "trap '' INT; echo deaf; while :; do sleep 0.1; done", Selection.from_environment()
+    )
     assert job.wait_for("deaf")
     job.stop(wait_s=8)
     assert job.code == 143
@@ -128,7 +135,9 @@ def test_a_job_that_ignores_the_interrupt_is_ended() -> None:
 
 def test_a_job_keeps_only_the_end_of_much_output() -> None:
     jobs = Jobs()
-    job = jobs.start("much", "yes 0123456789 | head -n 60000; echo end")
+    job = jobs.start(
+        "much", "yes 0123456789 | head -n 60000; echo end", Selection.from_environment()
+    )
     assert job.wait(20) == 0
     assert job.text.endswith("end\n")
     assert len(job.text) <= 64_000
@@ -137,7 +146,11 @@ def test_a_job_keeps_only_the_end_of_much_output() -> None:
 
 def test_stop_all_kills_a_job_that_ignores_signals() -> None:
     jobs = Jobs()
-    job = jobs.start("deaf", "trap '' INT TERM; echo deaf; while :; do sleep 0.1; done")
+    job = jobs.start(
+        "deaf",
+        "trap '' INT TERM; echo deaf; while :; do sleep 0.1; done",
+        Selection.from_environment(),
+    )
     assert job.wait_for("deaf")
     jobs.stop_all(wait_s=0.2, kill=True)
     assert job.wait(5) == 137
@@ -145,7 +158,7 @@ def test_stop_all_kills_a_job_that_ignores_signals() -> None:
 
 def test_jobs_leave_no_process_behind() -> None:
     jobs = Jobs()
-    jobs.start("sleep", "sleep 77.25")
+    jobs.start("sleep", "sleep 77.25", Selection.from_environment())
     jobs.stop_all()
     deadline = time.monotonic() + 60
     while time.monotonic() < deadline and _is_running("77.25"):
@@ -200,7 +213,11 @@ def test_without_a_browser_the_panel_is_a_drawing_renewed_after_cells(
 
 def test_a_job_reports_the_last_line_before_a_pause() -> None:
     jobs, reported = Jobs(), threading.Event()
-    job = jobs.start("watch", "sleep 0.3; echo Pending; sleep 0.07; echo Running; exec sleep 60")
+    job = jobs.start(
+        "watch",
+        "sleep 0.3; echo Pending; sleep 0.07; echo Running; exec sleep 60",
+        Selection.from_environment(),
+    )
     job.on_change(lambda job: reported.set() if "Running" in job.text else None)
     try:
         assert reported.wait(20)

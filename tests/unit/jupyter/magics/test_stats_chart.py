@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from labkit.client.selection import Selection
 from labkit.commands.surface import Table
 from labkit.jupyter.magics.stats_chart import SAMPLES, StatsChart
 from labkit.jupyter.magics.surface import NotebookSurface
@@ -58,10 +59,14 @@ def test_without_a_front_end_a_listing_is_shown_once(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     displayed: list[Any] = []
-    alone = NotebookSurface(display=lambda text, *_, **__: displayed.append(text))
+    alone = NotebookSurface(
+        Selection.from_environment(), display=lambda text, *_, **__: displayed.append(text)
+    )
     assert alone.refresh(_table(web=("1.00%", "1MiB"))) is False
     assert displayed[0] == "the client's text\n"
-    watched = NotebookSurface(can_ask=lambda: True, display=lambda *_, **__: None)
+    watched = NotebookSurface(
+        Selection.from_environment(), can_ask=lambda: True, display=lambda *_, **__: None
+    )
     assert watched.refresh(_table(web=("1.00%", "1MiB"))) is True
-    keeping = NotebookSurface(keep=True, can_ask=lambda: True)
+    keeping = NotebookSurface(Selection.from_environment(), keep=True, can_ask=lambda: True)
     assert keeping.refresh(_table(web=("1.00%", "1MiB"))) is False

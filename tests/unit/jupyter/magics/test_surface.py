@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from labkit.base.errors import CommandError
+from labkit.client.selection import Selection
 from labkit.commands.surface import Table
 from labkit.jupyter.magics.layers import LayerBars
 from labkit.jupyter.magics.surface import NotebookSurface
@@ -86,7 +87,7 @@ def test_progress_is_one_output_updated_in_place(capsys: pytest.CaptureFixture[s
     ) -> None:
         displayed.append((text, name, update))
 
-    surface = NotebookSurface(display=display)
+    surface = NotebookSurface(Selection.from_environment(), display=display)
     for message in PULL:
         surface.progress(message)
     surface.out("after\n")
@@ -98,7 +99,9 @@ def test_progress_is_one_output_updated_in_place(capsys: pytest.CaptureFixture[s
 
 
 def test_captured_pull_progress_is_returned_as_text() -> None:
-    surface = NotebookSurface(keep=True, display=lambda *_, **__: pytest.fail("shown"))
+    surface = NotebookSurface(
+        Selection.from_environment(), keep=True, display=lambda *_, **__: pytest.fail("shown")
+    )
     for message in PULL:
         surface.progress(message)
     surface.close()
@@ -107,7 +110,9 @@ def test_captured_pull_progress_is_returned_as_text() -> None:
 
 def test_two_pulls_are_two_outputs() -> None:
     names: list[Any] = []
-    surface = NotebookSurface(display=lambda *_, name=None, **__: names.append(name))
+    surface = NotebookSurface(
+        Selection.from_environment(), display=lambda *_, name=None, **__: names.append(name)
+    )
     for message in [*PULL]:
         surface.progress(message)
     surface.out("")
@@ -122,7 +127,8 @@ def test_build_output_is_printed_and_its_steps_share_one_progress_bar(
 ) -> None:
     displayed: list[tuple[str | None, bool]] = []
     surface = NotebookSurface(
-        display=lambda _, html=None, *, name=None, update=False: displayed.append((html, update))
+        Selection.from_environment(),
+        display=lambda _, html=None, *, name=None, update=False: displayed.append((html, update)),
     )
     chunks = ["Step 1/2 : FROM a\n", " ---> 1\n", "Step 2/2 : RUN b\n", "Successfully built 2\n"]
     for chunk in chunks:
@@ -138,11 +144,13 @@ def test_build_output_is_printed_and_its_steps_share_one_progress_bar(
 
 def test_a_password_is_asked_without_showing_it(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("getpass.getpass", lambda question: f"[{question}]")
-    assert NotebookSurface(can_ask=lambda: True).ask_secret("Password: ", flag="-p") == (
-        "[Password: ]"
-    )
+    assert NotebookSurface(Selection.from_environment(), can_ask=lambda: True).ask_secret(
+        "Password: ", flag="-p"
+    ) == ("[Password: ]")
     with pytest.raises(CommandError) as caught:
-        NotebookSurface().ask_secret("Password: ", flag="--password-stdin")
+        NotebookSurface(Selection.from_environment()).ask_secret(
+            "Password: ", flag="--password-stdin"
+        )
     assert "--password-stdin" in caught.value.hint
 
 
@@ -171,7 +179,9 @@ def test_the_pod_marker_shows_readiness():
 def test_pull_progress_is_shown_but_not_returned() -> None:
     displayed: list[str] = []
     surface = NotebookSurface(
-        keep=True, display=lambda text, html=None, **_: displayed.append(text)
+        Selection.from_environment(),
+        keep=True,
+        display=lambda text, html=None, **_: displayed.append(text),
     )
     surface.remark("Unable to find image 'busybox:latest' locally\n")
     surface.progress({"status": "Pulling from library/busybox", "id": "latest", "stderr": True})

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from labkit.base.errors import CommandError, InvalidParameter, NotFound
+from labkit.client.selection import Selection
 from labkit.commands.docker.interactive import detach_keys
 from labkit.commands.kubectl import needs_terminal
 from labkit.jupyter.magics.surface import NotebookSurface
@@ -156,16 +157,26 @@ def test_without_a_page_the_line_to_paste_is_printed(
     monkeypatch.setattr(
         "labkit.jupyter.magics.terminal.show", lambda text, html=None, **_: displayed.append(text)
     )
-    surface = NotebookSurface(can_ask=lambda: True)
-    assert open_terminal(["run", "-it", "alpine", "sh", "-c", "a b"], b"\x10\x11", surface) == 1
+    surface = NotebookSurface(Selection.from_environment(), can_ask=lambda: True)
+    assert (
+        open_terminal(
+            ["run", "-it", "alpine", "sh", "-c", "a b"],
+            b"\x10\x11",
+            surface,
+            Selection.from_environment(),
+        )
+        == 1
+    )
     assert "labkit docker run -it alpine sh -c 'a b'" in displayed[0]
-    assert paste_line(["ps"]).startswith("LABKIT_HOME=")
+    assert paste_line(["ps"], Selection.from_environment()).startswith("LABKIT_HOME=")
 
 
 def test_without_a_terminal_the_error_gives_an_alternative() -> None:
-    surface = NotebookSurface(stdin=io.BytesIO(), can_ask=lambda: False)
+    surface = NotebookSurface(
+        Selection.from_environment(), stdin=io.BytesIO(), can_ask=lambda: False
+    )
     with pytest.raises(CommandError) as caught:
-        open_terminal(["run", "-it", "alpine"], b"\x10\x11", surface)
+        open_terminal(["run", "-it", "alpine"], b"\x10\x11", surface, Selection.from_environment())
     assert caught.value.message == "the input device is not a TTY"
     assert "%%docker run -i" in caught.value.hint
 

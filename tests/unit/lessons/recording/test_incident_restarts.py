@@ -11,6 +11,7 @@ import pytest
 
 from labkit.base.lab.paths import LabPaths
 from labkit.client.ownership import history, record
+from labkit.client.selection import Selection
 from labkit.lessons.recording.command_line import CommandLine
 from labkit.lessons.recording.exercise_history import ExerciseHistory
 from labkit.lessons.recording.incident_restarts import Restart, note_restart
@@ -62,11 +63,18 @@ class Work:
         record.add(record.OwnershipEntry(OWNER, step, "request", "", "", target, detail))
 
     def type(self, line, request, target="shop7"):
-        def run():
-            self._request(history.current_run()[1], f"%{line}", request, target)
+        def run(selection):
+            self._request(history.current_run(selection)[1], f"%{line}", request, target)
             return 0
 
-        record_typed(OWNER, Path.cwd(), CommandLine(shlex.split(line)), run, is_installed=False)
+        record_typed(
+            OWNER,
+            Path.cwd(),
+            CommandLine(shlex.split(line)),
+            run,
+            Selection.from_environment(),
+            is_installed=False,
+        )
 
     def remove(self, cell_id="repair"):
         self.run(cell_id, REMOVE, "DELETE /containers/shop7")
@@ -80,7 +88,9 @@ class Work:
 
     def include(self, **options):
         """Add what Hand in offers to the notebook, and return it."""
-        offered = TerminalWork(read_history(OWNER), self.saved, (), Path.cwd(), **options).offered
+        offered = TerminalWork(
+            read_history(OWNER, LabPaths.from_environment()), self.saved, (), Path.cwd(), **options
+        ).offered
         cells = {}
         for cell_id, source in self.cells.items():
             cells[cell_id] = source

@@ -13,8 +13,10 @@ from pathlib import Path
 
 import pytest
 
+from labkit.base.lab.paths import LabPaths
 from labkit.client.ownership import record
 from labkit.client.ownership.history import RUN_VARIABLE
+from labkit.client.selection import Selection
 from labkit.lessons.checks.state.inventory import Item
 from labkit.lessons.recording import repeat, typed_history
 from labkit.lessons.recording.command_line import CommandLine
@@ -51,18 +53,25 @@ def ran(cell_id, source="", request="", *, has_failed=False, stamps=()):
 
 
 def typed(*lines, status=0, meanwhile=lambda: None, objects=()):
-    def run():
+    def run(_selection):
         meanwhile()
-        os.environ[RUN_VARIABLE] = ""  # a command of the same process has removed it
         return status
 
     for line in lines:
         parsed = CommandLine(shlex.split(line))
-        record_typed(OWNER, Path.cwd(), parsed, run, is_installed=True, objects=objects)
+        record_typed(
+            OWNER,
+            Path.cwd(),
+            parsed,
+            run,
+            Selection.from_environment(),
+            is_installed=True,
+            objects=objects,
+        )
 
 
 def offered(cells=CELLS):
-    history = read_history(OWNER, "\n".join(cells.values()))
+    history = read_history(OWNER, LabPaths.from_environment(), "\n".join(cells.values()))
     return TerminalWork(history, SavedNotebook("a", time.time(), cells), (), Path.cwd()).offered
 
 
@@ -141,7 +150,13 @@ def test_a_command_that_only_looked_is_left_out(line, is_offered):
 def test_after_a_lower_mark_a_command_that_only_looked_is_offered_too():
     typed("docker exec web wget -qO- localhost/visits")
     saved = SavedNotebook("a", time.time(), CELLS)
-    work = TerminalWork(read_history(OWNER), saved, (), Path.cwd(), with_overwritten=True)
+    work = TerminalWork(
+        read_history(OWNER, LabPaths.from_environment()),
+        saved,
+        (),
+        Path.cwd(),
+        with_overwritten=True,
+    )
     assert (offered(), len(work.offered), work.has_second_offer) == ([], 1, True)
 
 
@@ -226,7 +241,12 @@ def test_every_record_is_encrypted_and_survives_a_restart(short_tmp):
 def test_a_command_whose_key_is_lost_is_named(short_tmp):
     typed("docker stop a")
     (short_tmp / "home/typed-commands/store.key").unlink()
-    work = TerminalWork(read_history(OWNER), SavedNotebook("a", 0, CELLS), (), Path.cwd())
+    work = TerminalWork(
+        read_history(OWNER, LabPaths.from_environment()),
+        SavedNotebook("a", 0, CELLS),
+        (),
+        Path.cwd(),
+    )
     assert (work.offered, len(work.omissions)) == ([], 1)
 
 

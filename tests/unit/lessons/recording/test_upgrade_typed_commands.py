@@ -9,6 +9,7 @@ import pytest
 from IPython.core.inputtransformer2 import TransformerManager
 
 from labkit import repeat
+from labkit.base.lab.paths import LabPaths
 from labkit.cli import main
 from labkit.grading.sandbox.plan import STUDENT_HOME
 from labkit.lessons.recording.terminal_cells import TerminalWork
@@ -36,7 +37,9 @@ def lab(short_tmp, monkeypatch):
 
 def offered(cells=()):
     saved = SavedNotebook("a", 0, {"setup": "%lab begin", **dict(enumerate(cells))})
-    work = TerminalWork(read_history("history:test"), saved, (), Path.cwd())
+    work = TerminalWork(
+        read_history("history:test", LabPaths.from_environment()), saved, (), Path.cwd()
+    )
     return [code for _, code in work.offered]
 
 
