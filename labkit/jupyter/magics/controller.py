@@ -121,7 +121,8 @@ def control(notebook: NotebookKernel, words: list[str], surface: NotebookSurface
 
     if session.controller is not None:
         session.controller.close()
-    session.controller = Running(lambda: KubeClient(context, selection=notebook.selection), newest)
+    selection = notebook.selection.acting_for(None)  # it outlasts the step that starts it
+    session.controller = Running(lambda: KubeClient(context, selection=selection), newest)
     surface.out(
         f"{name} now controls the cluster's PodSets (kubectl get podsets). Show its log with %lab "
         "control; stop it with %lab control stop\n"

@@ -36,7 +36,9 @@ def run_kubectl(notebook: NotebookKernel, text: str, cell: str | None, *, keep: 
     def advisor(error: str, *, has_failed: bool = True) -> str | None:
         from labkit.commands.kubectl.suggestions import advise_on_kubectl
 
-        return advise_on_kubectl(text, notebook.words, error, output_of, has_failed=has_failed)
+        return advise_on_kubectl(
+            text, notebook.words, error, output_of, notebook.selection, has_failed=has_failed
+        )
 
     def work(surface: NotebookSurface) -> int:
         from labkit.commands.kubectl import needs_terminal

@@ -16,6 +16,7 @@ from __future__ import annotations
 import os
 import shlex
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import PurePosixPath
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self
@@ -90,7 +91,7 @@ class Box:
 
         A box of the same name is closed first, so that a cell can be run again.
         """
-        self._client = client if client is not None else connect()
+        self._first_client = client if client is not None else connect()
         self.name = name
         self._rootfs_paths: list[str] = []
         self._failed_ops: set[str] = set()
@@ -105,6 +106,12 @@ class Box:
         self.id: str = created["id"]
 
     # -- the primitives ------------------------------------------------------------------------
+
+    @property
+    def _client(self) -> LabClient:
+        """A client of the box's lab, for the owner and the cell that use the box now."""
+        paths = self._first_client.selection.paths
+        return self._first_client.with_selection(replace(Selection.from_environment(), paths=paths))
 
     def unshare(self, *kinds: str) -> None:
         """Leave the namespaces of these kinds for new ones (unshare(2)).

@@ -13,8 +13,8 @@ def test_a_late_event_is_shown_in_time_order(monkeypatch):
         since_ns = int(request.query["since"].replace(".", ""))
         return Response(lines=[event for event in reports if event["timeNano"] >= since_ns])
 
-    lab = FakeLab({"/v1/status": {"docker_socket": "socket"}, "/events": events})
-    monkeypatch.setattr("labkit.client.Client", lab.client)
+    lab = FakeLab({"/events": events})
+    monkeypatch.setattr("labkit.client.Client.of_lab", lambda _: lab.client())
     feed = EventFeed(lab.lab_client())
     reports.append({"Action": "exec_die", "timeNano": now - 1000})
     feed.fetch()

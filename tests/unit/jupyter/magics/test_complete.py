@@ -57,7 +57,7 @@ def test_other_lines_are_left_to_python(shell: Any, proposals: Any) -> None:
 
 
 def test_a_missing_daemon_completes_nothing(shell: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    def fail(self: Any) -> Any:
+    def fail(self: Any, _selection: Any) -> Any:
         raise Unavailable("no daemon")
 
     monkeypatch.setattr(KernelSession, "docker", fail)

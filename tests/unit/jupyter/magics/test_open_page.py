@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from labkit.base.errors import CommandError
+from labkit.client.selection import Selection
 from labkit.jupyter.magics import open_port, terminal
 from labkit.jupyter.magics.terminal import JupyterServer
 from tests.support.fake_lab import FakeLab
@@ -27,7 +28,7 @@ def opened(monkeypatch):
         }
 
         client = FakeLab({f"/containers/{name}/json": record}).client(engine)
-        notebook = SimpleNamespace(session=SimpleNamespace(docker=lambda: client))
+        notebook = SimpleNamespace(docker=lambda: client, selection=client.selection)
         monkeypatch.setattr(open_port, "_answers", lambda port: True)
         monkeypatch.setattr(open_port, "show", lambda text, html: displayed.append((text, html)))
         monkeypatch.setattr(terminal, "find_server", lambda: server)
@@ -81,7 +82,7 @@ def test_a_service_opens_at_its_node_port_under_a_host_name_of_its_own(monkeypat
     entrance = {"service": "default/shop", "protocol": "tcp", "port": 80, "balancer": False}
     entrance |= {"address": "127.0.0.1", "local_port": 31000, "service_port": 80}
     lab = FakeLab({"/v1/kube": {"state": "running", "entrances": [entrance]}})
-    notebook = SimpleNamespace(session=SimpleNamespace(lab=lab.lab_client))
+    notebook = SimpleNamespace(lab=lab.lab_client, selection=Selection.from_environment())
     shown = []
     monkeypatch.setattr(open_port, "_answers", lambda port: True)
     monkeypatch.setattr(open_port, "show", lambda text, html: shown.append(text))

@@ -26,7 +26,7 @@ def fake_docker_on_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path
     program = folder / "docker"
     program.write_text('#!/bin/sh\nfor w in "$@"; do echo "[$w]"; done\n')
     program.chmod(0o755)
-    monkeypatch.setattr(sh, "wrappers_without", lambda _: folder)
+    monkeypatch.setattr(sh, "wrappers_without", lambda *_: folder)
     return folder
 
 

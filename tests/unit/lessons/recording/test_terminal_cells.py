@@ -15,7 +15,6 @@ import pytest
 
 from labkit.base.lab.paths import LabPaths
 from labkit.client.ownership import record
-from labkit.client.ownership.history import RUN_VARIABLE
 from labkit.client.selection import Selection
 from labkit.lessons.checks.state.inventory import Item
 from labkit.lessons.recording import repeat, typed_history
@@ -52,9 +51,10 @@ def ran(cell_id, source="", request="", *, has_failed=False, stamps=()):
         record.add(record.OwnershipEntry(OWNER, step, kind, "", cell_id, "", detail))
 
 
-def typed(*lines, status=0, meanwhile=lambda: None, objects=()):
-    def run(_selection):
+def typed(*lines, status=0, meanwhile=lambda: None, report=lambda _: None, objects=()):
+    def run(selection):
         meanwhile()
+        report(selection)
         return status
 
     for line in lines:
@@ -112,14 +112,14 @@ def test_a_cell_that_ran_again_after_a_copy_follows_that_copy():
 def sent(line, *requests):
     """Type a command of labkit's own client, which reports each "METHOD PATH NAME"."""
 
-    def report():
-        step = os.environ[RUN_VARIABLE].rpartition("/")[2]
+    def report(selection):
+        step = selection.cell_run.rpartition("/")[2]
         for text in requests:
             request, _, name = text.rpartition(" ")
             detail = {"command": f"%{line}", "request": request}
             record.add(record.OwnershipEntry(OWNER, step, "request", "", "", name, detail))
 
-    typed(line, meanwhile=report)
+    typed(line, report=report)
 
 
 @pytest.fixture
