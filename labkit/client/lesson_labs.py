@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import os
 import sys
-from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager, suppress
-from pathlib import Path
+from contextlib import ExitStack, closing, suppress
 from typing import Any, TextIO
 
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure, Unavailable
@@ -16,7 +13,7 @@ from labkit.base.output.cell_phase import phase
 from labkit.base.variables import replace_environment
 from labkit.client.engine_api import LabApi
 from labkit.client.selection import Selection
-from labkit.client.spawn import daemon_environment, ensure_daemon, run_module
+from labkit.client.spawn import ensure_daemon, run_module
 from labkit.records.labs.drill_records import is_interrupted, read_records
 from labkit.records.labs.labs import (
     PRACTICE,
@@ -24,7 +21,6 @@ from labkit.records.labs.labs import (
     all_labs,
     exclusive,
     lab_at,
-    lab_name,
 )
 
 _RESUME_TIMEOUT_S = 120.0
@@ -173,44 +169,3 @@ def discard(lab: LessonLab) -> None:
     from labkit.client.lab_trash import LabTrash
 
     LabTrash(lab.own).take(lab)
-
-
-@contextmanager
-def temporary_lab(owner: str, directory: Path) -> Iterator[LessonLab]:
-    """Provide an empty lab, which is deleted when the block or this process ends."""
-    import subprocess
-
-    own = LabPaths.from_environment().own
-    paths = own.lesson(f"{lab_name(owner)}.run-{os.urandom(3).hex()}")
-    lab = LessonLab(owner, paths, own, directory.absolute(), is_temporary=True)
-    lab.save()
-    watcher = subprocess.Popen(
-        [sys.executable, "-P", "-m", __name__],
-        stdin=subprocess.PIPE,
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.PIPE,
-        start_new_session=True,
-        cwd="/",
-        env=daemon_environment(paths),
-    )
-    try:
-        yield lab
-    finally:
-        # Closing the pipe is not enough while a forked child holds it too.
-        sys.stderr.write(watcher.communicate(b"\n")[1].decode(errors="replace"))
-
-
-def _delete_when_input_ends() -> None:
-    from labkit.client.shutdown import remove_lab, take_down
-
-    # Jupyter kills a kernel's children with the kernel.
-    if os.fork():
-        return
-    paths = LabPaths.from_environment()
-    sys.stdin.buffer.readline()
-    take_down(paths, remove_data=True)
-    remove_lab(paths)
-
-
-if __name__ == "__main__":
-    _delete_when_input_ends()

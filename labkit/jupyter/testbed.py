@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 
 from labkit.base.errors import LabkitError
-from labkit.base.lab.paths import LabPaths
 from labkit.client import ensure_daemon
+from labkit.client.selection import Selection
 from labkit.grading.handin.instant import local_world
 from labkit.lessons.checks.state.errors import NotGradableHere
 from labkit.lessons.checks.testbed import Testbed, open_testbed
@@ -46,11 +46,14 @@ def testbed(script: str, *, keep: bool = False, needs: Sequence[str] = ()) -> No
     skipped if the machine lacks one of its `needs`: `overlay`, `cgroups` or `network`.
     """
     _running.close()
+    selection = Selection.from_environment()
     try:
         if not is_grading():
-            ensure_daemon(LabPaths.from_environment())
+            ensure_daemon(selection.paths)
         with ExitStack() as stack:
-            host = stack.enter_context(open_testbed(local_world("build-runtime")))
+            host = stack.enter_context(
+                open_testbed(local_world("build-runtime", selection=selection))
+            )
             host.require(*needs)
             _push_samples(host)
             pid = host.start(["sh", "-c", f"{script}\nwait" if keep else script])

@@ -42,17 +42,19 @@ def judge_file(
         surface.out(f"The grader plays stage {stage} once, at %check.\n")
         return
     notebook.ensure_lab()
+    world = local_world("", selection=notebook.selection)
     if stage is None:
-        result = judge_controller(local_world(""), files[0], waits=waits)
+        result = judge_controller(world, files[0], waits=waits)
     else:
-        result = judge_stage(local_world(""), files[0], stage)
+        result = judge_stage(world, files[0], stage)
     _show(result, "met", surface)
 
 
 def control_file(notebook: NotebookKernel, file: str, surface: NotebookSurface) -> None:
     """Run a file's controller and scheduler on the lab's cluster, and draw what they did."""
     ensure_cluster(notebook)
-    _show(control_cluster(local_world(""), file), "not checked", surface)
+    world = local_world("", selection=notebook.selection)
+    _show(control_cluster(world, file), "not checked", surface)
 
 
 def _show(result: FileResult, success: Outcome, surface: NotebookSurface) -> None:

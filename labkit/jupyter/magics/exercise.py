@@ -59,16 +59,18 @@ def run_check(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
 
         stage = flags["stage"] if flags.given("stage") else None
         _start_lab_if_selected(notebook)
-        if names or _setup(notebook).history is None:
-            exercise = names[0] if names else None
-            report = instant.check(exercise, stage=stage, level=_level(notebook, flags, exercise))
-        else:
+        exercise, failed_pulls = names[0] if names else None, []
+        if not names and _setup(notebook).history is not None:
             _show_unapplied(notebook)
-            failed_pulls = _setup(notebook).missing_images
-            exercise = _own_exercise(notebook)
-            level = _level(notebook, flags, exercise)
-            report = instant.check(exercise, failed_pulls=failed_pulls, stage=stage, level=level)
-        remember_check(report)
+            exercise, failed_pulls = _own_exercise(notebook), _setup(notebook).missing_images
+        report = instant.check(
+            exercise,
+            failed_pulls=failed_pulls,
+            stage=stage,
+            level=_level(notebook, flags, exercise),
+            selection=notebook.selection,
+        )
+        remember_check(report, notebook.selection.paths)
         reports.append(_with_history(notebook, report))
         if is_unattended(notebook.shell) and is_enabled() and not lab_at(notebook.selection.paths):
             surface.err("This lab may hold earlier work. For a mark: papermill --engine labkit\n")
@@ -335,7 +337,9 @@ def run_hint(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
         check = " ".join(words[1:] if exercise else words) or None
         exercise = exercise or _own_exercise(notebook)
         level = _level(notebook, flags, exercise)
-        hint = instant.next_hint(exercise, check, stage=stage, level=level)
+        hint = instant.next_hint(
+            exercise, check, stage=stage, level=level, selection=notebook.selection
+        )
         if hint is None and level is not None:
             surface.out(
                 f"There are no more hints for level {level}: each of its checks passes, or has no "
@@ -375,8 +379,9 @@ def run_handin(notebook: NotebookKernel, text: str) -> None:
         output = os.urandom(8).hex()
         saved_path = _save_notebook(notebook, directory, output, history.compare()[1])
         path = history.path = saved_path or history.path
-        live, unsaved = instant.check(str(edition_folder(folder, path))), history.compare()[0]
-        remember_check(live, only_if_better=True)
+        live = instant.check(str(edition_folder(folder, path)), selection=notebook.selection)
+        unsaved = history.compare()[0]
+        remember_check(live, notebook.selection.paths, only_if_better=True)
         show_progress = partial(show, name=output, update=True)
         outcome = HandIn(
             **_run_json("handin", ["--exercise", str(folder), str(path)], show_progress)
@@ -434,7 +439,7 @@ def run_rehearse(notebook: NotebookKernel, text: str) -> None:
         folder = find_exercise()
         path = args[0] if args else notebook_file(folder.name, notebook.shell)
         notebook.ensure_lab()
-        live = instant.check(str(edition_folder(folder, Path(path))))
+        live = instant.check(str(edition_folder(folder, Path(path))), selection=notebook.selection)
         surface.out(f"Grading {path}, as last saved, in a new lab…\n")
         view = cast("StudentView", _run_json("rehearse", ["--exercise", str(folder), path]))
         surface.out(describe_rehearsal(view, live.to_json()) + "\n")

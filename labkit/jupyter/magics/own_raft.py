@@ -28,7 +28,7 @@ def view_own_raft(file: str, args: Sequence[str], selection: Selection) -> None:
         )
     stage = stages[args[0]] if args else max(RaftStage)
     try:
-        history = simulate_raft(local_world("build-raft"), file, stage)
+        history = simulate_raft(local_world("build-raft", selection=selection), file, stage)
     except Missing as error:
         # An error would end Run All and papermill at a cell that is meant to show a failure.
         facts = f"Expected {error.expected}; observed: {error.found}"

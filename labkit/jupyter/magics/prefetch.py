@@ -18,9 +18,9 @@ from pathlib import Path
 from labkit.base.errors import LabkitError
 from labkit.base.files.disk_space import is_nearly_full
 from labkit.base.files.stored_file import locked
-from labkit.base.lab.paths import LabPaths
 from labkit.base.packages.uml_modules import build_percent
-from labkit.client import Client, LabClient, ensure_daemon, lesson_labs
+from labkit.client import Client, LabClient, ensure_daemon
+from labkit.client.disposable_lab import DisposableLab
 from labkit.client.selection import Selection
 from labkit.commands.lab.locked_images import fetch_locked, is_cached
 from labkit.commands.surface import BufferSurface
@@ -53,23 +53,23 @@ def _reap(process: subprocess.Popen[bytes]) -> None:
     process.communicate()  # closes the pipe, which would have ended the process
 
 
-def prefetch_images(names: Sequence[str], paths: LabPaths) -> None:
+def prefetch_images(names: Sequence[str], selection: Selection) -> None:
     """Add the images that the cache lacks, in another lab. Raises LabkitError.
 
-    The lab at `paths` must be running. An image that fails is left to the part that needs it.
+    The selected lab must be running. An image that fails is left to the part that needs it.
     """
     lock = read_lock(course_lock())
-    with closing(LabClient(Selection(paths))) as lab:
+    with closing(LabClient(selection)) as lab:
         status = lab.json("GET", "/v1/status")
         missing = [name for name in names if not is_cached(lab, name, find_locked(lock, name))]
     is_offline = status["images"]["source"] == "stand-in"
     # Labs in a kernel of their own share only downloads.
     is_useless = status["mode"] == "hollow" or (is_offline and status.get("kernel") == "own")
-    if not missing or is_useless or is_nearly_full(paths.home):
+    if not missing or is_useless or is_nearly_full(selection.paths.home):
         return
-    with lesson_labs.temporary_lab("prefetch", Path.cwd()) as temporary:
-        selection = Selection.isolated(ensure_daemon(temporary.paths))
-        with closing(Client.of_lab(selection)) as client:
+    with DisposableLab.for_lesson(selection, "prefetch", Path.cwd()) as temporary:
+        ensure_daemon(temporary.paths)
+        with closing(Client.of_lab(temporary.selection)) as client:
             for name in missing:
                 image = find_locked(lock, name)
                 with suppress(LabkitError):
@@ -77,7 +77,7 @@ def prefetch_images(names: Sequence[str], paths: LabPaths) -> None:
                     if image and not is_offline:
                         fetch_locked(client, name, image, BufferSurface())
                     if image or is_offline:
-                        fetch_into_lab(selection, name, BufferSurface())
+                        fetch_into_lab(temporary.selection, name, BufferSurface())
 
 
 def _exit_with_kernel() -> None:
@@ -91,6 +91,6 @@ if __name__ == "__main__":
     time.sleep(_DELAY_S)
     while build_percent() is not None:  # the lesson needs the kernel's modules sooner
         time.sleep(1)
-    lab_paths = LabPaths.from_environment()
-    with locked(lab_paths.image_cache / "prefetch"):
-        prefetch_images(sys.argv[1:], lab_paths)
+    kernels_selection = Selection.from_environment()
+    with locked(kernels_selection.paths.image_cache / "prefetch"):
+        prefetch_images(sys.argv[1:], kernels_selection)

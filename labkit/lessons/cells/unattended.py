@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.files.trees import check_depth
-from labkit.client.lesson_labs import temporary_lab
+from labkit.client.disposable_lab import DisposableLab
 from labkit.client.ownership.files import is_in_workdir
 from labkit.client.selection import Selection
 from labkit.lessons.cells.kernel_selection import publish, set_variables
@@ -69,7 +69,8 @@ def isolate(owner: str, notebook_directory: Path, selection: Selection) -> Path:
         )
         directory = Path(parent).resolve() / source.name
         _copy_files(source, directory)
-        publish(selection.in_lab(stack.enter_context(temporary_lab(owner, directory)).paths))
+        lab = stack.enter_context(DisposableLab.for_lesson(selection, owner, directory))
+        publish(selection.in_lab(lab.paths))  # `begin_lesson` sets aside what was inherited
         # Jupyter may kill the kernel while it waits for the lab to go, so the files go first.
         stack.callback(shutil.rmtree, parent, ignore_errors=True)
         atexit.register(stack.pop_all().close)
