@@ -22,7 +22,10 @@ select(lab_of(sys.argv[1], pathlib.Path("/")))
 os.execv(sys.executable, [sys.executable, *sys.argv[2:]])
 """
 FETCH = "from labkit.jupyter.magics.course_images import *; fetch_images(['busybox'])"
-PREFETCH = "from labkit.jupyter.magics.prefetch import *; prefetch_images(['busybox'])"
+PREFETCH = (
+    "from labkit.jupyter.magics.prefetch import *;"
+    "prefetch_images(['busybox'], Selection.from_environment())"
+)
 
 
 @pytest.fixture
