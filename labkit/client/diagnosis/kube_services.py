@@ -88,7 +88,7 @@ def isolating_policies(
     cluster: Cluster, service: Json, pods: Sequence[Json], *, is_detailed: bool
 ) -> Iterator[Finding]:
     """Yield the policies that limit who reaches a Service; unless detailed, those without rules."""
-    isolating = {}
+    isolating: dict[str, Json] = {}
     for pod in pods:
         policies = _ingress_policies(cluster, pod)
         # Policies add up, so one rule that allows everything undoes all of them.

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from typing import Any
 
 from labkit.base.errors import CommandError
 from labkit.base.kubeapi.endpoint_slices import SLICES
@@ -86,7 +87,7 @@ class _Neighbourhood:
             self._get_references(("secrets", name) for name in names if name)
         return self._cluster
 
-    def _list(self, resource: str, **query: str) -> None:
+    def _list(self, resource: str, **query: Any) -> None:
         namespace = self._namespace if self._kinds.resources[resource].namespaced else ""
         self._put(
             resource, self._client.get(collection_path(resource, namespace), **query)["items"]
