@@ -185,6 +185,12 @@ def _unimplemented_parts(resource: Resource, obj: Json) -> Iterator[_Part]:
     if resource.kind in UNIMPLEMENTED_KINDS:
         yield _Part(resource.kind, UPSTREAM if resource.kind in REFUSED_KINDS else "")
         return
+    yield from _unimplemented_conventions(resource, obj)
+    yield from _unimplemented_fields(type_of_resource(resource), obj, "")
+
+
+def _unimplemented_conventions(resource: Resource, obj: Json) -> Iterator[_Part]:
+    """Yield what no schema describes: annotations, labels, names and the Corefile."""
     metadata = obj["metadata"]
     annotations = metadata.get("annotations") or {}
     if resource.kind == "Ingress":
@@ -208,7 +214,6 @@ def _unimplemented_parts(resource: Resource, obj: Json) -> Iterator[_Part]:
         for line in ignored_plugins(obj):
             way_on = "use a NetworkPolicy" if line.split()[:1] == ["acl"] else ""
             yield _Part(f'the Corefile\'s "{line}"', way_on)
-    yield from _unimplemented_fields(type_of_resource(resource), obj, "")
 
 
 def _unimplemented_fields(type_: SchemaType, value: Any, path: str) -> Iterator[_Part]:

@@ -18,6 +18,12 @@ from labkit.cluster.kube.kubelet.environment import (
 from labkit.cluster.kube.volumes import claim_name_of
 
 _KINDS = {"configMap": "configmaps", "secret": "secrets"}
+_VARIABLE_SOURCES = {
+    "configMapKeyRef": "configmaps",
+    "configMapRef": "configmaps",
+    "secretKeyRef": "secrets",
+    "secretRef": "secrets",
+}
 _MISSING_KEY = {
     "configmaps": "configmap references non-existent config key",
     "secrets": "references non-existent secret key",
@@ -184,33 +190,33 @@ def referenced_objects(pod: Json, *, is_needed: bool = False) -> set[tuple[str, 
     With `is_needed`, optional references and image pull secrets are left out.
     """
     spec, references = pod["spec"], set()
-
-    def add(kind: str, source: Json) -> None:
-        if not (is_needed and source.get("optional")):
-            references.add((kind, source.get("name") or source.get("secretName") or ""))
-
     for volume in spec.get("volumes") or ():
         if claim := claim_name_of(pod, volume):
             references.add(("persistentvolumeclaims", claim))
-        sources = [volume, *((volume.get("projected") or {}).get("sources") or ())]
-        for source in sources:
-            for field, kind in _KINDS.items():
-                inner = source.get(field)
-                if inner:
-                    add(kind, inner)
-    for container_field in ("containers", "initContainers", "ephemeralContainers"):
-        for container in spec.get(container_field) or ():
-            for item in container.get("env") or ():
-                source = item.get("valueFrom") or {}
-                if "configMapKeyRef" in source:
-                    add("configmaps", source["configMapKeyRef"])
-                if "secretKeyRef" in source:
-                    add("secrets", source["secretKeyRef"])
-            for item in container.get("envFrom") or ():
-                if "configMapRef" in item:
-                    add("configmaps", item["configMapRef"])
-                if "secretRef" in item:
-                    add("secrets", item["secretRef"])
-    for item in () if is_needed else spec.get("imagePullSecrets") or ():
-        add("secrets", item)
+    sources = [*_volume_sources(spec), *_variable_sources(spec)]
+    if not is_needed:
+        sources += [("secrets", secret) for secret in spec.get("imagePullSecrets") or ()]
+    for resource, source in sources:
+        if not (is_needed and source.get("optional")):
+            references.add((resource, source.get("name") or source.get("secretName") or ""))
     return references
+
+
+def _volume_sources(spec: Json) -> Iterator[tuple[str, Json]]:
+    for volume in spec.get("volumes") or ():
+        for source in (volume, *((volume.get("projected") or {}).get("sources") or ())):
+            for field, resource in _KINDS.items():
+                if source.get(field):
+                    yield resource, source[field]
+
+
+def _variable_sources(spec: Json) -> Iterator[tuple[str, Json]]:
+    entries = []
+    for field in ("containers", "initContainers", "ephemeralContainers"):
+        for container in spec.get(field) or ():
+            entries += [variable.get("valueFrom") or {} for variable in container.get("env") or ()]
+            entries += container.get("envFrom") or ()
+    for entry in entries:
+        for field, resource in _VARIABLE_SOURCES.items():
+            if field in entry:
+                yield resource, entry[field]

@@ -32,8 +32,7 @@ def check_containers(
     """
     if volumes is None:
         volumes = {volume.get("name") for volume in spec.get("volumes") or ()}
-    for position, container in enumerate(spec.get(field) or ()):
-        at = faults.at(field, position)
+    for at, container in faults.each(field, spec):
         name = container.get("name", "")
         if not name:
             at.required("name")
@@ -121,8 +120,7 @@ def check_port(faults: FieldErrors, name: str, value: Any) -> None:
 
 def _check_ports(faults: FieldErrors, container: Json, on_host: bool) -> None:
     seen_names = set()
-    for position, port in enumerate(container.get("ports") or ()):
-        at = faults.at("ports", position)
+    for at, port in faults.each("ports", container):
         if name := port.get("name"):
             at.check_format("name", name, names.port_name)
             if name in seen_names:
@@ -137,42 +135,16 @@ def _check_ports(faults: FieldErrors, container: Json, on_host: bool) -> None:
             if on_host and port["hostPort"] != port.get("containerPort"):
                 why = "must match `containerPort` when `hostNetwork` is true"
                 at.invalid("hostPort", port["hostPort"], why)
-        if port.get("hostIP"):
-            at.check_format("hostIP", port["hostIP"], names.ip)
+        at.check_optional_format("hostIP", port.get("hostIP"), names.ip)
         at.one_of("protocol", port.get("protocol"), PROTOCOLS)
 
 
 def _check_environment(faults: FieldErrors, container: Json) -> None:
-    for position, entry in enumerate(container.get("env") or ()):
-        at = faults.at("env", position)
-        if not entry.get("name"):
-            at.required("name")
-        else:
-            at.check_format("name", entry["name"], names.env_name)
-        source = entry.get("valueFrom")
-        if source is None:
-            continue
-        at = at.at("valueFrom")
-        specified = [name for name in _SOURCES if name in source]
-        if not specified:
-            why = "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef`"
-            at.invalid("", "", f"{why}, `secretKeyRef` or `fileKeyRef`")
-        elif entry.get("value"):
-            at.invalid("", "", "may not be specified when `value` is not empty")
-        elif len(specified) > 1:
-            at.invalid("", "", "may not have more than one field specified at a time")
-        for name in ("configMapKeyRef", "secretKeyRef"):
-            if name in source:
-                if not source[name].get("key"):
-                    at.required(f"{name}.key")
-                else:
-                    at.check_format(f"{name}.key", source[name]["key"], names.config_key)
-        if "fieldRef" in source:
-            at.check_required_format(
-                "fieldRef.fieldPath", source["fieldRef"].get("fieldPath"), _field_path
-            )
-    for position, entry in enumerate(container.get("envFrom") or ()):
-        at = faults.at("envFrom", position)
+    for at, entry in faults.each("env", container):
+        at.check_required_format("name", entry.get("name"), names.env_name)
+        if entry.get("valueFrom") is not None:
+            _check_value_source(at.at("valueFrom"), entry)
+    for at, entry in faults.each("envFrom", container):
         sources = [name for name in ("configMapRef", "secretRef") if name in entry]
         if len(sources) != 1:
             why = "may not have more than one field specified at a time"
@@ -184,6 +156,24 @@ def _check_environment(faults: FieldErrors, container: Json) -> None:
                 at.required(f"{name}.name")
 
 
+def _check_value_source(faults: FieldErrors, variable: Json) -> None:
+    source = variable["valueFrom"]
+    specified = [name for name in _SOURCES if name in source]
+    if not specified:
+        why = "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef`"
+        faults.invalid("", "", f"{why}, `secretKeyRef` or `fileKeyRef`")
+    elif variable.get("value"):
+        faults.invalid("", "", "may not be specified when `value` is not empty")
+    elif len(specified) > 1:
+        faults.invalid("", "", "may not have more than one field specified at a time")
+    for name in ("configMapKeyRef", "secretKeyRef"):
+        if name in source:
+            faults.check_required_format(f"{name}.key", source[name].get("key"), names.config_key)
+    if "fieldRef" in source:
+        path = source["fieldRef"].get("fieldPath")
+        faults.check_required_format("fieldRef.fieldPath", path, _field_path)
+
+
 def _field_path(path: str) -> list[str]:
     if _FIELD_PATH.fullmatch(path):
         return []
@@ -192,8 +182,7 @@ def _field_path(path: str) -> list[str]:
 
 def _check_mounts(faults: FieldErrors, container: Json, volumes: set[Any]) -> None:
     seen_paths = set()
-    for position, mount in enumerate(container.get("volumeMounts") or ()):
-        at = faults.at("volumeMounts", position)
+    for at, mount in faults.each("volumeMounts", container):
         name, path = mount.get("name", ""), mount.get("mountPath", "")
         if not name:
             at.required("name")

@@ -43,25 +43,38 @@ def check_crd(faults: FieldErrors, crd: Json, old: Json | None) -> None:
     if spec.get("preserveUnknownFields"):
         reason = "set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema"
         at.invalid("preserveUnknownFields", True, f"cannot set to true, {reason} instead")
+    _check_stored_versions(faults.at("status"), crd, is_new=old is None)
+    _check_names(at.at("names"), crd_names)
+    _check_immutable_fields(at, spec, (old or {}).get("spec") or {})
+
+
+def _check_stored_versions(faults: FieldErrors, crd: Json, *, is_new: bool) -> None:
+    spec, status = crd.get("spec") or {}, crd.get("status") or {}
     version_names = [version.get("name") for version in spec.get("versions") or ()]
-    if old is None and not (crd.get("status") or {}).get("storedVersions"):
-        faults.invalid("status.storedVersions", None, "must have at least one stored version")
-    for stored_at, stored in faults.at("status").each("storedVersions", crd.get("status") or {}):
+    if is_new and not status.get("storedVersions"):
+        faults.invalid("storedVersions", None, "must have at least one stored version")
+    for at, stored in faults.each("storedVersions", status):
         if stored and stored not in version_names:
-            stored_at.invalid("", stored, "must appear in spec.versions")
+            at.invalid("", stored, "must appear in spec.versions")
+
+
+def _check_names(faults: FieldErrors, crd_names: Json) -> None:
     for field in ("plural", "singular"):
-        at.check_required_format(f"names.{field}", crd_names.get(field), names.dns_label_1035)
+        faults.check_required_format(field, crd_names.get(field), names.dns_label_1035)
     for field in ("kind", "listKind"):
-        at.check_required_format(f"names.{field}", crd_names.get(field), _kind)
+        faults.check_required_format(field, crd_names.get(field), _kind)
     for field in ("shortNames", "categories"):
-        for item_at, text in at.at("names").each(field, crd_names):
-            item_at.check_format("", text, names.dns_label_1035)
-    # The keys and kinds of stored objects depend on these two.
-    old_spec = (old or {}).get("spec") or {}
+        for at, text in faults.each(field, crd_names):
+            at.check_format("", text, names.dns_label_1035)
+
+
+def _check_immutable_fields(faults: FieldErrors, spec: Json, old_spec: Json) -> None:
+    """Refuse another scope or kind: the keys and kinds of stored objects depend on them."""
     if old_spec.get("scope") not in (None, spec.get("scope")):
-        at.invalid("scope", spec.get("scope", ""), "field is immutable")
-    if (old_spec.get("names") or {}).get("kind") not in (None, crd_names.get("kind")):
-        at.invalid("names.kind", crd_names.get("kind", ""), "field is immutable")
+        faults.invalid("scope", spec.get("scope", ""), "field is immutable")
+    crd_names, old_names = spec.get("names") or {}, old_spec.get("names") or {}
+    if old_names.get("kind") not in (None, crd_names.get("kind")):
+        faults.invalid("names.kind", crd_names.get("kind", ""), "field is immutable")
 
 
 def _kind(text: str) -> list[str]:
@@ -146,6 +159,14 @@ def _check_schema(faults: FieldErrors, schema: Json, position: str) -> None:
         faults.forbidden("additionalProperties", reason)
     if schema.get("type") == "array" and "items" not in schema:
         faults.required("items", "must be specified")
+    _check_child_schemas(faults, schema)
+    if "default" in schema and len(faults.found) == error_count:
+        for cause in SchemaValidator(schema).errors(schema["default"]):
+            path = faults.at("default", cause.field).path
+            faults.found.append(cause._replace(field=path))
+
+
+def _check_child_schemas(faults: FieldErrors, schema: Json) -> None:
     for name, child in (schema.get("properties") or {}).items():
         _check_schema(faults.item("properties", name), child, "for specified object fields")
     # These two are untyped in the OpenAPI definitions, so nothing has checked them yet.
@@ -160,7 +181,3 @@ def _check_schema(faults: FieldErrors, schema: Json, position: str) -> None:
         else:
             children = "array items" if field == "items" else "object fields"
             _check_schema(faults.at(field), child, f"for specified {children}")
-    if "default" in schema and len(faults.found) == error_count:
-        for cause in SchemaValidator(schema).errors(schema["default"]):
-            path = faults.at("default", cause.field).path
-            faults.found.append(cause._replace(field=path))

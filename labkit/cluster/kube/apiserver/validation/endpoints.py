@@ -43,13 +43,10 @@ def check_endpoint_slice(faults: FieldErrors, endpoint_slice: Json) -> None:
                 at.check_format("", address, names.routable_ip)
         _check_host(endpoint_at, endpoint)
     for at, port in faults.each("ports", endpoint_slice):
-        if port.get("name"):
-            at.check_format("name", port["name"], names.dns_label)
+        at.check_optional_format("name", port.get("name"), names.dns_label)
         at.one_of("protocol", port.get("protocol"), PROTOCOLS)
 
 
 def _check_host(faults: FieldErrors, endpoint: Json) -> None:
-    if endpoint.get("hostname"):
-        faults.check_format("hostname", endpoint["hostname"], names.dns_label)
-    if endpoint.get("nodeName"):
-        faults.check_format("nodeName", endpoint["nodeName"], names.dns_subdomain)
+    faults.check_optional_format("hostname", endpoint.get("hostname"), names.dns_label)
+    faults.check_optional_format("nodeName", endpoint.get("nodeName"), names.dns_subdomain)

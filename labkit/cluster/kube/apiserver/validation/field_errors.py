@@ -114,6 +114,11 @@ class FieldErrors:
         else:
             self.required(name)
 
+    def check_optional_format(self, name: str, value: str | None, form: FormatCheck) -> None:
+        """Report a string that fails the format check `form`. An empty one is accepted."""
+        if value:
+            self.check_format(name, value, form)
+
     def each(self, name: str, parent: Mapping[str, Any]) -> Iterator[tuple[FieldErrors, Any]]:
         """Yield the items of the list `parent[name]`, each with its field path."""
         for index, item in enumerate(parent.get(name) or ()):

@@ -23,6 +23,14 @@ _REQUIRED_VOLUME_FIELDS: Mapping[str, tuple[str, ...]] = {
     "ephemeral": ("volumeClaimTemplate",),
 }
 """The required fields of volume sources that their schemas do not mark as such."""
+_HOST_NAMESPACE_PATHS = {"hostNetwork": "hostNetwork", "hostPID": "HostPID", "hostIPC": "HostIPC"}
+_NAME_FORMATS = {
+    "hostname": names.dns_label,
+    "subdomain": names.dns_label,
+    "serviceAccountName": names.dns_subdomain,
+    "nodeName": names.dns_subdomain,
+    "hostnameOverride": names.dns_subdomain,
+}
 _MUTABLE_FIELDS_TEXT = (
     "spec.containers[*].image`,`spec.initContainers[*].image`,`spec.activeDeadlineSeconds"
 )
@@ -45,18 +53,7 @@ def check_pod_spec(faults: FieldErrors, spec: Json) -> None:
     check_placement(faults, spec)
     if spec.get("resources"):
         _check_pod_resources(faults.at("resources"), spec)
-    if spec.get("hostUsers") is False:
-        for field, path in (
-            ("hostNetwork", "hostNetwork"),
-            ("hostPID", "HostPID"),
-            ("hostIPC", "HostIPC"),
-        ):
-            if spec.get(field):
-                faults.forbidden(path, "when `hostUsers` is false")
-    for name in ("fsGroup", "runAsUser", "runAsGroup"):
-        if not 0 <= (number := (spec.get("securityContext") or {}).get(name, 0)) <= 2147483647:
-            why = "must be between 0 and 2147483647, inclusive"
-            faults.invalid(f"securityContext.{name}", number, why)
+    _check_users(faults, spec)
     gates = [gate.get("name", "") for gate in spec.get("schedulingGates") or ()]
     for position, gate in enumerate(gates):
         faults.at("schedulingGates", position).check_format("", gate, names.qualified)
@@ -67,26 +64,39 @@ def check_pod_spec(faults: FieldErrors, spec: Json) -> None:
     for at, server in faults.at("dnsConfig").each("nameservers", spec.get("dnsConfig") or {}):
         at.check_format("", server, names.ip)
     faults.one_of("restartPolicy", spec.get("restartPolicy"), ("Always", "OnFailure", "Never"))
-    policies = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
-    faults.one_of("dnsPolicy", spec.get("dnsPolicy"), policies)
-    if spec.get("dnsPolicy") == "None" and "dnsConfig" not in spec:
-        faults.required("dnsConfig", "must provide `dnsConfig` when `dnsPolicy` is None")
-    elif spec.get("dnsPolicy") == "None" and not spec["dnsConfig"].get("nameservers"):
-        why = "must provide at least one DNS nameserver when `dnsPolicy` is None"
-        faults.required("dnsConfig.nameservers", why)
+    _check_dns_policy(faults, spec)
     check_labels(faults, "nodeSelector", spec.get("nodeSelector"))
     deadline = spec.get("activeDeadlineSeconds")
     if deadline is not None and not 1 <= deadline <= 2147483647:
         why = "must be between 1 and 2147483647, inclusive"
         faults.invalid("activeDeadlineSeconds", deadline, why)
-    for name in ("hostname", "subdomain"):
-        if spec.get(name):
-            faults.check_format(name, spec[name], names.dns_label)
-    for name in ("serviceAccountName", "nodeName", "hostnameOverride"):
-        if spec.get(name):
-            faults.check_format(name, spec[name], names.dns_subdomain)
-    for position, toleration in enumerate(spec.get("tolerations") or ()):
-        _check_toleration(faults.at("tolerations", position), toleration)
+    for field, form in _NAME_FORMATS.items():
+        faults.check_optional_format(field, spec.get(field), form)
+    for at, toleration in faults.each("tolerations", spec):
+        _check_toleration(at, toleration)
+
+
+def _check_users(faults: FieldErrors, spec: Json) -> None:
+    for field, path in _HOST_NAMESPACE_PATHS.items():
+        if spec.get("hostUsers") is False and spec.get(field):
+            faults.forbidden(path, "when `hostUsers` is false")
+    for name in ("fsGroup", "runAsUser", "runAsGroup"):
+        number = (spec.get("securityContext") or {}).get(name, 0)
+        if not 0 <= number <= 2147483647:
+            why = "must be between 0 and 2147483647, inclusive"
+            faults.invalid(f"securityContext.{name}", number, why)
+
+
+def _check_dns_policy(faults: FieldErrors, spec: Json) -> None:
+    policy = spec.get("dnsPolicy")
+    faults.one_of(
+        "dnsPolicy", policy, ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
+    )
+    if policy == "None" and "dnsConfig" not in spec:
+        faults.required("dnsConfig", "must provide `dnsConfig` when `dnsPolicy` is None")
+    elif policy == "None" and not spec["dnsConfig"].get("nameservers"):
+        why = "must provide at least one DNS nameserver when `dnsPolicy` is None"
+        faults.required("dnsConfig.nameservers", why)
 
 
 def _check_pod_resources(errors: FieldErrors, spec: Json) -> None:
@@ -139,15 +149,11 @@ def _check_toleration(faults: FieldErrors, toleration: Json) -> None:
 def _check_volumes(faults: FieldErrors, spec: Json) -> set[str]:
     """Validate a pod's volumes, and return the names of the valid ones."""
     valid_names: set[str] = set()
-    for position, volume in enumerate(spec.get("volumes") or ()):
-        at = faults.at("volumes", position)
+    for at, volume in faults.each("volumes", spec):
         name, error_count = volume.get("name", ""), len(at.found)
-        if not name:
-            at.required("name")
-        else:
-            at.check_format("name", name, names.dns_label)
-            if name in valid_names:
-                at.duplicate("name", name)
+        at.check_required_format("name", name, names.dns_label)
+        if name in valid_names:
+            at.duplicate("name", name)
         kinds = [key for key in volume if key != "name"]
         if not kinds:
             at.required("", "must specify a volume type")
@@ -190,8 +196,7 @@ def _check_files(faults: FieldErrors, source: Json) -> None:
 def check_pod_status(faults: FieldErrors, status: Json) -> None:
     """Validate the addresses of a pod, which end up in Endpoints and in firewall rules."""
     for field in ("podIP", "hostIP"):
-        if status.get(field):
-            faults.check_format(field, status[field], names.ip)
+        faults.check_optional_format(field, status.get(field), names.ip)
         for at, item in faults.each(f"{field}s", status):
             at.check_format("", item.get("ip", ""), names.ip)
 

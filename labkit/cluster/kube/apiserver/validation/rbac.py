@@ -10,8 +10,7 @@ _GROUP = "rbac.authorization.k8s.io"
 
 def check_role(faults: FieldErrors, value: Json) -> None:
     """Validate a Role or ClusterRole."""
-    for position, rule in enumerate(value.get("rules") or ()):
-        at = faults.at("rules", position)
+    for at, rule in faults.each("rules", value):
         if not rule.get("verbs"):
             at.required("verbs", "verbs must contain at least one value")
         if urls := rule.get("nonResourceURLs"):
@@ -37,8 +36,7 @@ def check_binding(faults: FieldErrors, value: Json, before: Json | None) -> None
     faults.one_of("roleRef.kind", role.get("kind", ""), kinds)
     if not role.get("name"):
         faults.required("roleRef.name")
-    for position, subject in enumerate(value.get("subjects") or ()):
-        at = faults.at("subjects", position)
+    for at, subject in faults.each("subjects", value):
         if not subject.get("name"):
             at.required("name")
         at.one_of("kind", subject.get("kind", ""), ("ServiceAccount", "User", "Group"))

@@ -15,8 +15,7 @@ _PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 def check_node(faults: FieldErrors, node: Json, old: Json | None) -> None:
     """Validate a Node. Every other node routes to its podCIDR through its InternalIP."""
     spec, old_spec = node.get("spec") or {}, (old or {}).get("spec") or {}
-    if spec.get("podCIDR"):
-        faults.check_format("spec.podCIDRs[0]", spec["podCIDR"], names.cidr)
+    faults.check_optional_format("spec.podCIDRs[0]", spec.get("podCIDR"), names.cidr)
     if old_spec.get("podCIDR") and spec.get("podCIDR") != old_spec["podCIDR"]:
         reason = 'node updates may not change podCIDR except from "" to valid'
         faults.forbidden("spec.podCIDRs", reason)

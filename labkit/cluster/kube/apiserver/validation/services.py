@@ -14,9 +14,8 @@ _TYPES = ("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")
 def check_service(faults: FieldErrors, value: Json, before: Json | None) -> None:
     """Validate a Service."""
     spec, at = value.get("spec") or {}, faults.at("spec")
-    kind, ports = spec.get("type"), spec.get("ports") or []
-    headless = spec.get("clusterIP") == "None"
-    if not ports and not headless and kind != "ExternalName":
+    kind, headless = spec.get("type"), spec.get("clusterIP") == "None"
+    if not spec.get("ports") and not headless and kind != "ExternalName":
         at.required("ports")
     at.one_of("type", kind, _TYPES)
     if kind == "ExternalName":
@@ -30,47 +29,51 @@ def check_service(faults: FieldErrors, value: Json, before: Json | None) -> None
         at.invalid("clusterIPs[0]", "None", f"may not be set to 'None' for {kind} services")
     check_labels(at, "selector", spec.get("selector"))
     at.one_of("sessionAffinity", spec.get("sessionAffinity"), ("ClientIP", "None"))
-    seen_names, numbers, node_ports = set(), set(), set()
-    for position, port in enumerate(ports):
-        port_at, name = at.at("ports", position), port.get("name", "")
-        if not name:
-            if len(ports) > 1:
-                port_at.required("name")
-        else:
-            port_at.check_format("name", name, names.dns_label)
-            if name in seen_names:
-                port_at.duplicate("name", name)
-            seen_names.add(name)
-        check_port(port_at, "port", port.get("port", 0))
-        port_at.one_of("protocol", port.get("protocol"), PROTOCOLS)
-        check_port(port_at, "targetPort", port.get("targetPort", 0))
-        if port.get("nodePort") and kind in ("ClusterIP", "ExternalName"):
-            port_at.forbidden("nodePort", f"may not be used when `type` is '{kind}'")
-        number = port.get("port"), port.get("protocol")
-        if number in numbers:
-            port_at.duplicate("", {"Port": number[0], "Protocol": number[1]})
-        numbers.add(number)
-        if port.get("nodePort"):
-            if (node_port := (port["nodePort"], port.get("protocol"))) in node_ports:
-                port_at.duplicate("nodePort", port["nodePort"])
-            node_ports.add(node_port)
+    _check_ports(at, spec)
     _check_cluster_ip(at, spec, before)
-    for address_at, address in at.each("externalIPs", spec):
-        address_at.check_format("", address, names.ip if names.ip(address) else names.routable_ip)
+    _check_external_access(at, spec)
+    _check_load_balancer(faults, value)
+
+
+def _check_ports(faults: FieldErrors, spec: Json) -> None:
+    kind, seen_names, numbers, node_ports = spec.get("type"), set(), set(), set()
+    for at, port in faults.each("ports", spec):
+        if name := port.get("name"):
+            at.check_format("name", name, names.dns_label)
+            if name in seen_names:
+                at.duplicate("name", name)
+            seen_names.add(name)
+        elif len(spec["ports"]) > 1:
+            at.required("name")
+        number, protocol, node_port = port.get("port"), port.get("protocol"), port.get("nodePort")
+        check_port(at, "port", port.get("port", 0))
+        at.one_of("protocol", protocol, PROTOCOLS)
+        check_port(at, "targetPort", port.get("targetPort", 0))
+        if node_port and kind in ("ClusterIP", "ExternalName"):
+            at.forbidden("nodePort", f"may not be used when `type` is '{kind}'")
+        if (number, protocol) in numbers:
+            at.duplicate("", {"Port": number, "Protocol": protocol})
+        if node_port and (node_port, protocol) in node_ports:
+            at.duplicate("nodePort", node_port)
+        numbers.add((number, protocol))
+        node_ports.add((node_port, protocol))
+
+
+def _check_external_access(faults: FieldErrors, spec: Json) -> None:
+    for at, address in faults.each("externalIPs", spec):
+        at.check_format("", address, names.ip if names.ip(address) else names.routable_ip)
     for index, source_range in enumerate(spec.get("loadBalancerSourceRanges") or ()):
-        range_at = at.at("LoadBalancerSourceRanges", index)  # the path that Kubernetes reports
-        range_at.check_format("", source_range.strip(), names.cidr)
-    if kind != "LoadBalancer":
-        for field in ("allocateLoadBalancerNodePorts", "loadBalancerClass"):
-            if field in spec:
-                at.forbidden(field, "may only be used when `type` is 'LoadBalancer'")
+        at = faults.at("LoadBalancerSourceRanges", index)  # the path that Kubernetes reports
+        at.check_format("", source_range.strip(), names.cidr)
+    for field in ("allocateLoadBalancerNodePorts", "loadBalancerClass"):
+        if field in spec and spec.get("type") != "LoadBalancer":
+            faults.forbidden(field, "may only be used when `type` is 'LoadBalancer'")
     policy = spec.get("externalTrafficPolicy")
     if is_externally_accessible(spec):
-        at.one_of("externalTrafficPolicy", policy, ("Cluster", "Local"))
+        faults.one_of("externalTrafficPolicy", policy, ("Cluster", "Local"))
     elif policy:
         reason = "may only be set for externally-accessible services"
-        at.invalid("externalTrafficPolicy", policy, reason)
-    _check_load_balancer(faults, value)
+        faults.invalid("externalTrafficPolicy", policy, reason)
 
 
 def is_externally_accessible(spec: Json) -> bool:
@@ -83,8 +86,7 @@ def is_externally_accessible(spec: Json) -> bool:
 def _check_load_balancer(faults: FieldErrors, value: Json) -> None:
     load_balancer = (value.get("status") or {}).get("loadBalancer") or {}
     for at, ingress in faults.at("status", "loadBalancer").each("ingress", load_balancer):
-        if ingress.get("ip"):
-            at.check_format("ip", ingress["ip"], names.ip)
+        at.check_optional_format("ip", ingress.get("ip"), names.ip)
 
 
 def _check_cluster_ip(faults: FieldErrors, spec: Json, before: Json | None) -> None:
@@ -105,14 +107,12 @@ def check_ingress(faults: FieldErrors, value: Json) -> None:
         at.invalid("", None, why)
     if "defaultBackend" in spec:
         _check_backend(at.at("defaultBackend"), spec["defaultBackend"])
-    for position, rule in enumerate(spec.get("rules") or ()):
-        rule_at = at.at("rules", position)
+    for rule_at, rule in at.each("rules", spec):
         if rule.get("host"):
             rule_at.check_format("host", rule["host"].removeprefix("*."), names.dns_subdomain)
         if "http" in rule and not rule["http"].get("paths"):
             rule_at.required("http.paths")
-        for number, path in enumerate((rule.get("http") or {}).get("paths") or ()):
-            path_at = rule_at.at("http", "paths", number)
+        for path_at, path in rule_at.at("http").each("paths", rule.get("http") or {}):
             kinds = ("Exact", "ImplementationSpecific", "Prefix")
             if path.get("pathType") is None:
                 path_at.required("pathType", "pathType must be specified")

@@ -111,7 +111,7 @@ def _service_warnings(metadata: Json, spec: Json) -> Iterator[str]:
         yield 'spec.trafficDistribution: "PreferClose" is deprecated; use "PreferSameZone"'
 
 
-def _pod_warnings(spec: Json, spec_path: str) -> Iterator[str]:
+def _placement_warnings(spec: Json) -> Iterator[str]:
     for label in spec.get("nodeSelector") or ():
         if label in _DEPRECATED_NODE_LABELS:
             yield f"nodeSelector[{label}]: {_DEPRECATED_NODE_LABELS[label]}"
@@ -124,6 +124,10 @@ def _pod_warnings(spec: Json, spec_path: str) -> Iterator[str]:
                 if "labelSelector" not in term.get("podAffinityTerm", term):
                     inner = "podAffinityTerm." if "podAffinityTerm" in term else ""
                     yield f"affinity.{kind}.{field}[{index}].{inner}{_NO_SELECTOR}"
+
+
+def _pod_warnings(spec: Json, spec_path: str) -> Iterator[str]:
+    yield from _placement_warnings(spec)
     for index, volume in enumerate(spec.get("volumes") or ()):
         for source in volume.keys() & _DEPRECATED_VOLUMES:
             yield f"volumes[{index}].{source}: {_DEPRECATED_VOLUMES[source]}"
@@ -133,6 +137,10 @@ def _pod_warnings(spec: Json, spec_path: str) -> Iterator[str]:
     for index, secret in enumerate(spec.get("imagePullSecrets") or ()):
         if not secret.get("name"):
             yield f'imagePullSecrets[{index}].name: invalid empty name ""'
+    yield from _container_warnings(spec, spec_path)
+
+
+def _container_warnings(spec: Json, spec_path: str) -> Iterator[str]:
     first_ports: dict[tuple[object, ...], str] = {}
     for field in ("initContainers", "containers"):
         for position, container in enumerate(spec.get(field) or ()):

@@ -57,21 +57,8 @@ def check_set(faults: FieldErrors, value: Json, before: Json | None) -> None:
     at.check_minimum("replicas", spec.get("replicas"))
     at.check_minimum("minReadySeconds", spec.get("minReadySeconds"))
     at.check_minimum("revisionHistoryLimit", spec.get("revisionHistoryLimit"))
-    selector = spec.get("selector")
-    if selector is None:
-        if kind != "DaemonSet":
-            at.required("selector")
-        labels = ((spec.get("template") or {}).get("metadata") or {}).get("labels")
-        at.invalid("template.metadata.labels", labels or None, _MISMATCH)
-    elif not selector.get("matchLabels") and not selector.get("matchExpressions"):
-        why = f"empty selector is invalid for {_NAMES[kind]}"
-        at.invalid("selector", format_go_selector(selector), why)
-    else:
-        error_count = len(at.found)
-        check_selector(at.at("selector"), selector)
-        if len(at.found) > error_count and kind in ("Deployment", "ReplicaSet"):
-            at.invalid("selector", format_go_selector(selector), "invalid label selector")
-    _check_template(at, spec, selector, ("Always",))
+    _check_set_selector(at, kind, spec)
+    _check_template(at, spec, spec.get("selector"), ("Always",))
     if kind == "Deployment":
         _check_strategy(at, spec)
     elif strategy := spec.get("updateStrategy"):
@@ -82,34 +69,52 @@ def check_set(faults: FieldErrors, value: Json, before: Json | None) -> None:
         owner = "ReplicaSet" if kind == "Deployment" else kind
         reason = f"activeDeadlineSeconds in {owner} is not Supported"
         at.forbidden("template.spec.activeDeadlineSeconds", reason)
-    for claim_at, claim in at.each("volumeClaimTemplates", spec):
+    _check_stable_identity(at, spec)
+    if before is not None:
+        _check_set_update(at, kind, spec, before.get("spec") or {})
+
+
+def _check_set_selector(faults: FieldErrors, kind: str, spec: Json) -> None:
+    selector = spec.get("selector")
+    if selector is None:
+        if kind != "DaemonSet":
+            faults.required("selector")
+        labels = ((spec.get("template") or {}).get("metadata") or {}).get("labels")
+        faults.invalid("template.metadata.labels", labels or None, _MISMATCH)
+    elif not selector.get("matchLabels") and not selector.get("matchExpressions"):
+        why = f"empty selector is invalid for {_NAMES[kind]}"
+        faults.invalid("selector", format_go_selector(selector), why)
+    else:
+        error_count = len(faults.found)
+        check_selector(faults.at("selector"), selector)
+        if len(faults.found) > error_count and kind in ("Deployment", "ReplicaSet"):
+            faults.invalid("selector", format_go_selector(selector), "invalid label selector")
+
+
+def _check_stable_identity(faults: FieldErrors, spec: Json) -> None:
+    """Validate the claims and the Service that a StatefulSet gives to its pods."""
+    for at, claim in faults.each("volumeClaimTemplates", spec):
         if not (claim.get("metadata") or {}).get("name"):
-            claim_at.required("metadata.name")
-        check_claim(claim_at, claim, None)
-    if spec.get("serviceName"):
-        at.check_format("serviceName", spec["serviceName"], names.dns_label)
-    policy = spec.get("persistentVolumeClaimRetentionPolicy") or {}
+            at.required("metadata.name")
+        check_claim(at, claim, None)
+    faults.check_optional_format("serviceName", spec.get("serviceName"), names.dns_label)
+    name = "persistentVolumeClaimRetentionPolicy"
     for field in ("whenDeleted", "whenScaled"):
-        if policy.get(field) not in (None, "Retain", "Delete"):
-            at.unsupported(
-                f"persistentVolumeClaimRetentionPolicy.{field}", policy[field], ("Retain", "Delete")
-            )
-    if before is None:
-        return
-    old = before.get("spec") or {}
+        faults.at(name).one_of(field, (spec.get(name) or {}).get(field), ("Retain", "Delete"))
+
+
+def _check_set_update(faults: FieldErrors, kind: str, spec: Json, old: Json) -> None:
+    changed = {name for name in {*spec, *old} if spec.get(name) != old.get(name)}
     if kind == "StatefulSet":
-        if any(
-            spec.get(name) != old.get(name)
-            for name in (spec.keys() | old.keys()) - _MUTABLE_STATEFUL_SET_FIELDS
-        ):
-            at.forbidden(
+        if changed - _MUTABLE_STATEFUL_SET_FIELDS:
+            faults.forbidden(
                 "",
                 "updates to statefulset spec for fields other than 'replicas', 'ordinals', "
                 "'template', 'updateStrategy', 'revisionHistoryLimit', "
                 "'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are forbidden",
             )
-    elif selector is not None and selector != old.get("selector"):
-        at.invalid("selector", format_go_selector(selector), _IMMUTABLE)
+    elif "selector" in changed and spec.get("selector") is not None:
+        faults.invalid("selector", format_go_selector(spec["selector"]), _IMMUTABLE)
 
 
 def _check_update_strategy(faults: FieldErrors, kind: str, strategy: Json) -> None:
