@@ -62,10 +62,31 @@ def create_network(
         _check_local(body)
         local = Network(id=identifier, spec=body, created_at=now, updated_at=now)
         return [Write(key_of(record), record, NEW) for record in (local, named)]
+    _check_overlay(view, name, body, is_encrypted=bool(secret))
+    others: list[Network] = [
+        stored.value for stored in view.every("networks") if stored.value.is_overlay
+    ]
+    ipam = _allocate_subnet(view, body, others, routes)
+    numbers = {other.vni for other in others}
+    vni = next(number for number in range(_FIRST_VNI, 1 << 24) if number not in numbers)
+    network = Network(
+        id=identifier,
+        spec=body,
+        ipam=ipam,
+        vni=vni,
+        secret=secret,
+        created_at=now,
+        updated_at=now,
+    )
+    number = Claim(f"vni:{vni}", owner)
+    return [Write(key_of(record), record, NEW) for record in (network, named, number)]
+
+
+def _check_overlay(view: View, name: str, body: Json, *, is_encrypted: bool) -> None:
     if (body.get("ConfigFrom") or EMPTY).get("Network"):
         raise invalid("an overlay's addresses come from the managers, not from --config-from")
     cluster = cluster_of(view)
-    if secret and cluster is not None and cluster.data_path_port != VXLAN_PORT:
+    if is_encrypted and cluster is not None and cluster.data_path_port != VXLAN_PORT:
         raise Unsupported(
             f"cannot encrypt network {name}: the lab encrypts only traffic to port {VXLAN_PORT}",
             hint="initialize the swarm without --data-path-port",
@@ -76,33 +97,23 @@ def create_network(
     mesh = ingress_network(view) if body.get("Ingress") else None
     if mesh is not None:
         raise present("ingress network", mesh.id)
-    others: list[Network] = [
-        stored.value for stored in view.every("networks") if stored.value.is_overlay
-    ]
+
+
+def _allocate_subnet(
+    view: View, body: Json, others: list[Network], routes: Sequence[ipaddress.IPv4Network]
+) -> dict[str, str]:
+    """Return a new overlay's subnet and gateway: those that `body` requests, or free ones."""
     taken = [ipaddress.IPv4Network(other.ipam["Subnet"]) for other in others]
     config = ((body.get("IPAM") or EMPTY).get("Config") or [EMPTY])[0]
-    subnet = (
-        _requested_subnet(config, taken, others)
-        if config.get("Subnet")
-        else _free_subnet(view, taken, routes)
-    )
+    if config.get("Subnet"):
+        subnet = _requested_subnet(config, taken, others)
+    else:
+        subnet = _free_subnet(view, taken, routes)
     try:
         gateway = ipaddress.IPv4Address(config.get("Gateway") or next(subnet.hosts()))
     except ValueError as error:
         raise invalid(f"invalid gateway: {error}") from None
-    numbers = {other.vni for other in others}
-    vni = next(number for number in range(_FIRST_VNI, 1 << 24) if number not in numbers)
-    network = Network(
-        id=identifier,
-        spec=body,
-        ipam={"Subnet": str(subnet), "Gateway": str(gateway)},
-        vni=vni,
-        secret=secret,
-        created_at=now,
-        updated_at=now,
-    )
-    number = Claim(f"vni:{vni}", owner)
-    return [Write(key_of(record), record, NEW) for record in (network, named, number)]
+    return {"Subnet": str(subnet), "Gateway": str(gateway)}
 
 
 def _check_local(body: Json) -> None:

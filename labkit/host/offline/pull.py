@@ -77,27 +77,40 @@ async def pull(
             yield {"status": warning, "dataAtRisk": True}
 
 
-async def _pull(
+def _pull(
     store: ImageStore, parsed: Reference, options: PullOptions, catalog: Catalog
 ) -> AsyncIterator[dict[str, Any]]:
-    entry = catalog.resolve(parsed)
+    """Choose the source: the lab host's store, the registry alone, or it and then a stand-in."""
     lab_store = store.lender
     is_plain = parsed.is_official and not (options.all_tags or options.platform)
     if isinstance(lab_store, ImageStore) and is_plain and _may_borrow(store, lab_store, parsed):
-        if lab_store.find_id(str(parsed)) is None:
-            async for line in _pull(lab_store, parsed, options, catalog):
-                yield line
-        else:
-            yield {"status": f"Pulling from {parsed.path}", "id": parsed.digest or parsed.tag}
-            yield {"status": "This is the lab host's copy; another pull asks the registry"}
-            yield {"status": f"Status: Downloaded newer image for {parsed.familiar}"}
-        await asyncio.to_thread(borrow, store, lab_store.get(str(parsed)).id, parsed)
-        return
-    is_hub = parsed.domain == DEFAULT_DOMAIN
-    if not is_hub and entry is None:
-        async for line in _download(store, parsed, options):
+        return _pull_through_lab_host(store, lab_store, parsed, options, catalog)
+    if parsed.domain != DEFAULT_DOMAIN and catalog.resolve(parsed) is None:
+        return _download(store, parsed, options)
+    return _download_or_stand_in(store, parsed, options, catalog)
+
+
+async def _pull_through_lab_host(
+    store: ImageStore,
+    lab_store: ImageStore,
+    parsed: Reference,
+    options: PullOptions,
+    catalog: Catalog,
+) -> AsyncIterator[dict[str, Any]]:
+    if lab_store.find_id(str(parsed)) is None:
+        async for line in _pull(lab_store, parsed, options, catalog):
             yield line
-        return
+    else:
+        yield {"status": f"Pulling from {parsed.path}", "id": parsed.digest or parsed.tag}
+        yield {"status": "This is the lab host's copy; another pull asks the registry"}
+        yield {"status": f"Status: Downloaded newer image for {parsed.familiar}"}
+    await asyncio.to_thread(borrow, store, lab_store.get(str(parsed)).id, parsed)
+
+
+async def _download_or_stand_in(
+    store: ImageStore, parsed: Reference, options: PullOptions, catalog: Catalog
+) -> AsyncIterator[dict[str, Any]]:
+    is_hub = parsed.domain == DEFAULT_DOMAIN
     source_state = availability.state(options.offline)
     # Without a recorded failure, the cause is the configuration or a missing route.
     is_offline = source_state.source == "stand-in" and source_state.failure is None
@@ -113,11 +126,9 @@ async def _pull(
             # stand-in.
             if has_started or (parsed.digest and isinstance(error, Blocked)):
                 raise
-            reason = (
-                availability.record_failure(error)
-                if is_hub
-                else f"{parsed.domain} cannot be reached"
-            )
+            reason = f"{parsed.domain} cannot be reached"
+            if is_hub:
+                reason = availability.record_failure(error)
             is_busy = isinstance(error, RegistryBusy)
             if is_busy and not await asyncio.to_thread(_has_real_image, store, parsed, options):
                 message = f"cannot pull {parsed.familiar}: {reason}; {TRY_LATER}"
@@ -126,6 +137,7 @@ async def _pull(
             if is_hub:
                 availability.record_attempt("registry", "docker.io answers")
             return
+    entry = catalog.resolve(parsed)
     async for line in _pull_stand_in(store, parsed, entry, options, catalog, reason):
         yield line
 

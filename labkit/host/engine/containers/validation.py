@@ -294,39 +294,39 @@ def _runtime_name(requested: str) -> str:
     return "labkit" if requested in ("", "io.containerd.runc.v2") else requested
 
 
+def _restricted_paths(host: HostConfig) -> tuple[tuple[str, ...] | None, tuple[str, ...] | None]:
+    """Return a container's masked and read-only paths."""
+    if host.privileged:
+        return None, None
+    if "systempaths=unconfined" in (host.security_opt or ()):
+        return (), ()  # the docker CLI sends these itself
+    masked = MASKED_PATHS if host.masked_paths is None else host.masked_paths
+    return masked, READONLY_PATHS if host.readonly_paths is None else host.readonly_paths
+
+
 def with_defaults(host: HostConfig, *, cgroup_v2: bool = False) -> HostConfig:
     """Return the HostConfig with Docker's defaults filled in, as `docker inspect` shows them."""
     # MemorySwap is memory plus swap, so Docker's default allows as much swap as memory.
     swap = host.memory_swap or (2 * host.memory if host.memory > 0 else 0)
     network = "bridge" if host.network_mode in ("", "default") else host.network_mode
     swappiness = None if host.memory_swappiness == -1 else host.memory_swappiness
-    masked: tuple[str, ...] | None = host.masked_paths
-    readonly: tuple[str, ...] | None = host.readonly_paths
-    if host.privileged:
-        masked, readonly = None, None
-    elif "systempaths=unconfined" in (host.security_opt or ()):
-        masked, readonly = (), ()  # the docker CLI sends these itself
-    else:
-        masked = MASKED_PATHS if masked is None else masked
-        readonly = READONLY_PATHS if readonly is None else readonly
+    masked, readonly = _restricted_paths(host)
+    # As in Docker, a privileged container shares the cgroup namespace only on cgroup v1.
+    cgroupns = "host" if host.privileged and not cgroup_v2 else "private"
     return changed(
         host,
         memory_swap=swap,
         memory_swappiness=swappiness,
         network_mode=network,
         ipc_mode=host.ipc_mode or "private",
-        # As in Docker, a privileged container shares the cgroup namespace only on cgroup v1.
-        cgroupns_mode=host.cgroupns_mode
-        or ("host" if host.privileged and not cgroup_v2 else "private"),
+        cgroupns_mode=host.cgroupns_mode or cgroupns,
         shm_size=host.shm_size or DEFAULT_SHM_BYTES,
         runtime=_runtime_name(host.runtime),
         log_config=LogConfig(host.log_config.type or "json-file", host.log_config.config or {}),
         restart_policy=RestartPolicy(
             host.restart_policy.name or "no", host.restart_policy.maximum_retry_count
         ),
-        pids_limit=None
-        if host.pids_limit is not None and host.pids_limit <= 0
-        else host.pids_limit,
+        pids_limit=host.pids_limit if (host.pids_limit or 0) > 0 else None,
         dns=host.dns or (),
         dns_options=host.dns_options or (),
         dns_search=host.dns_search or (),

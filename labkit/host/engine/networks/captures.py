@@ -6,9 +6,10 @@ import asyncio
 import contextlib
 import os
 import socket
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
+from itertools import chain
 from types import MappingProxyType
 from typing import TYPE_CHECKING
 
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     from labkit.host.engine.core.container_table import ContainerTable
     from labkit.host.engine.core.host_paths import HostPaths
     from labkit.host.engine.model.container import Container
+    from labkit.host.engine.networks.model import Network
     from labkit.host.engine.networks.table import NetworkTable
     from labkit.host.network.bridge_driver import BridgeDriver
     from labkit.host.network.capture.recorder import Capture, CapturePoint
@@ -165,15 +167,13 @@ class CaptureListener:
 
     async def listen_to_overlays(self, capture: Capture) -> None:
         """Add this host's tunnels and underlay to a capture that spans nodes."""
-        from labkit.host.network.capture.recorder import Interface, packet_socket
+        from labkit.host.network.capture.recorder import packet_socket
 
         plumbing, node = self._plumbing, self._node
         overlays = [
-            candidate
-            for candidate in self._networks.by_id.values()
-            if candidate.driver == "overlay"
+            network for network in self._networks.by_id.values() if network.driver == "overlay"
         ]
-        pods = self._addresses.pods()
+        pods = self._addresses.pods().values()
         # A node without a Pod still translates the requests to its node ports.
         is_node = capture.kind == PODS and node != "default"
         tunnels = await self.custom_tunnels()
@@ -185,43 +185,52 @@ class CaptureListener:
         networks = list(self._networks.by_id.values()) if may_end_tunnel else overlays
         try:
             uplinks = await plumbing.worker.run(plumbing.namespace, _default_interfaces)
-            point = self._host_capture_point(())
-            underlay_links = [name for name in (BRIDGE, *uplinks) if name in (BRIDGE, INTERFACE)]
-            for name in underlay_links:
-                description = f"{name} of {node}, on the underlay"
-                point.interfaces[name] = Interface("underlay", description)
-            point.interfaces[SEALED] = Interface(
-                "seal", f"{SEALED} of {node}, where it is encrypted"
-            )
-            for network in overlays:
-                description = f"the VXLAN device of network {network.name} on {node}"
-                device = Interface("vtep", description, network.name)
-                point.interfaces[device_of(network.id)] = device
-            for tunnel in tunnels:
-                description = f"{tunnel.name}, a VXLAN device of {node}"
-                point.interfaces[tunnel.name] = Interface("vtep", description)
-                own = {str(address.ip) for address in tunnel.addresses}
-                point = replace(point, addresses=point.addresses | own)
-            for pod in pods.values():
-                link = link_name(labels_of(pod)["io.kubernetes.pod.uid"])
-                description = f"{link}, the cable of {node} to pod {display_name(pod)}"
-                point.interfaces[link] = Interface("cable", description, PODS, display_name(pod))
+            point = self._node_capture_point(uplinks, overlays, tunnels, pods)
             capture.watch(point, await plumbing.worker.run(plumbing.namespace, packet_socket))
             seen_namespaces: set[int] = set()
-            for pod in pods.values():
+            for container in chain(pods, self._running_on(networks)):
                 if len(capture.places) < _WATCHED_MAX:
-                    await self._watch_inside(capture, pod, seen_namespaces, f"{node}/")
-            for network in networks:
-                if network.driver == "host":
-                    continue  # its containers are in the namespace that is already captured
-                for key in network.endpoints:
-                    container = self._containers.by_id.get(key)
-                    if container is None or container.shim is None:
-                        continue
-                    if len(capture.places) < _WATCHED_MAX:
-                        await self._watch_inside(capture, container, seen_namespaces, f"{node}/")
+                    await self._watch_inside(capture, container, seen_namespaces, f"{node}/")
         except OSError as error:
             raise Unsupported(f"cannot capture packets on {node}: {error.strerror}") from error
+
+    def _running_on(self, networks: Iterable[Network]) -> Iterator[Container]:
+        for network in networks:
+            if network.driver == "host":
+                continue  # its containers are in the namespace that is already captured
+            for key in network.endpoints:
+                container = self._containers.by_id.get(key)
+                if container is not None and container.shim is not None:
+                    yield container
+
+    def _node_capture_point(
+        self,
+        uplinks: Iterable[str],
+        overlays: Iterable[Network],
+        tunnels: Iterable[Device],
+        pods: Iterable[Container],
+    ) -> CapturePoint:
+        """Return the host's capture point with its underlay, VXLAN devices and pods' cables."""
+        from labkit.host.network.capture.recorder import Interface
+
+        point, node = self._host_capture_point(()), self._node
+        for name in (BRIDGE, *uplinks):
+            if name in (BRIDGE, INTERFACE):
+                point.interfaces[name] = Interface("underlay", f"{name} of {node}, on the underlay")
+        point.interfaces[SEALED] = Interface("seal", f"{SEALED} of {node}, where it is encrypted")
+        for network in overlays:
+            description = f"the VXLAN device of network {network.name} on {node}"
+            point.interfaces[device_of(network.id)] = Interface("vtep", description, network.name)
+        for tunnel in tunnels:
+            description = f"{tunnel.name}, a VXLAN device of {node}"
+            point.interfaces[tunnel.name] = Interface("vtep", description)
+            own = {str(address.ip) for address in tunnel.addresses}
+            point = replace(point, addresses=point.addresses | own)
+        for pod in pods:
+            link = link_name(labels_of(pod)["io.kubernetes.pod.uid"])
+            description = f"{link}, the cable of {node} to pod {display_name(pod)}"
+            point.interfaces[link] = Interface("cable", description, PODS, display_name(pod))
+        return point
 
     def _host_capture_point(self, uplinks: Iterable[str]) -> CapturePoint:
         from labkit.host.network.capture.recorder import CapturePoint, Interface

@@ -242,44 +242,37 @@ class _ContainerFilter:
         return (*endpoints, *(endpoint.network_id for endpoint in endpoints.values()))
 
     def __call__(self, container: Container) -> bool:
-        filters, definition = self._filters, container.definition
-        if self._is_task is not None and self._is_task != (
-            "com.docker.swarm.task" in (container.config.labels or {})
-        ):
-            return False
-        if self._before is not None and definition.created_ns >= self._before:
-            return False
-        if self._since is not None and definition.created_ns <= self._since:
-            return False
-        if self._ancestors is not None and definition.image_id not in self._ancestors:
-            return False
-        if self._exited and not (
-            container.state.status == "exited" and container.state.exit_code in self._exited
-        ):
-            return False
+        filters, definition, state = self._filters, container.definition, container.state
+        labels = container.config.labels or {}
         # Docker's names start with a slash, so scripts filter with both `^web$` and `^/web$`.
         names = (container.name, f"/{container.name}")
-        health = str((container.state.health or {}).get("Status", "none"))
         return (
-            container.id.startswith(tuple(filters.get("id") or ("",)))
+            self._is_task in (None, "com.docker.swarm.task" in labels)
+            and self._is_in_period(definition.created_ns)
+            and (self._ancestors is None or definition.image_id in self._ancestors)
+            and (not self._exited or (state.status == "exited" and state.exit_code in self._exited))
+            and container.id.startswith(tuple(filters.get("id") or ("",)))
             and matches_pattern(filters.get("name", ()), names)
-            and matches_labels(filters.get("label", ()), container.config.labels or {})
-            and _matches_any(filters.get("status", ()), (container.state.status,))
-            and _matches_any(filters.get("health", ()), (health,))
-            and _matches_any(filters.get("isolation", ()), ("default", ""))
-            and _matches_any(filters.get("network", ()), self._networks_of(container))
-            and _matches_any(
-                filters.get("volume", ()),
-                tuple(
-                    text
-                    for mount in definition.mounts
-                    for text in (mount.name, mount.target, mount.source)
-                    if text
-                ),
-            )
+            and matches_labels(filters.get("label", ()), labels)
+            and self._matches_exact_filters(container)
             and _ports_match(filters.get("expose", ()), container.config.exposed_ports or ())
             and _ports_match(filters.get("publish", ()), self._published(container))
         )
+
+    def _is_in_period(self, created_ns: int) -> bool:
+        is_before = self._before is None or created_ns < self._before
+        return is_before and (self._since is None or created_ns > self._since)
+
+    def _matches_exact_filters(self, container: Container) -> bool:
+        mounts = container.definition.mounts
+        actual = {
+            "status": [container.state.status],
+            "health": [str((container.state.health or {}).get("Status", "none"))],
+            "isolation": ["default", ""],
+            "network": self._networks_of(container),
+            "volume": [text for m in mounts for text in (m.name, m.target, m.source) if text],
+        }
+        return all(_matches_any(self._filters.get(name, ()), actual[name]) for name in actual)
 
     def _published(self, container: Container) -> list[str]:
         """Return the container's published host ports, such as `8080/tcp`."""
