@@ -8,7 +8,6 @@ Errors become responses only here, in the API's `ErrorFormat`.
 
 from __future__ import annotations
 
-import asyncio
 import errno
 import itertools
 import logging
@@ -191,6 +190,17 @@ def _is_disconnected(request: web.Request) -> bool:
     return request.transport is None or request.transport.is_closing()
 
 
+def _report_failure(error: Exception, request: web.Request, number: int) -> str:
+    """Log an error that no handler expected, and return the message for the client."""
+    path = _path_for_log(request)
+    _LOG.error("request %d %s %s failed", number, request.method, path, exc_info=error)
+    if message := describe_disk_failure(error):
+        return message
+    INTERNAL_ERRORS.append(number)
+    _LOG.error(INTERNAL_ERROR_LINE)
+    return f"internal error in request {number}; the daemon's log has the details"
+
+
 def build_app(
     state: S,
     routes: Iterable[Route[S]],
@@ -242,21 +252,11 @@ def build_app(
             return error_format.answer(413, "http: request body too large")
         except web.HTTPException as error:
             return error_format.answer(error.status, error.reason)
-        except asyncio.CancelledError:
-            raise
         except Exception as error:  # noqa: BLE001 - the log gets it whole, the client one sentence
             if isinstance(error, ConnectionError) and _is_disconnected(request):
                 _LOG.debug("request %d %s: the client disconnected", number, _path_for_log(request))
                 return web.Response(status=_CLIENT_CLOSED)
-            _LOG.exception(
-                "request %d %s %s failed", number, request.method, _path_for_log(request)
-            )
-            message = describe_disk_failure(error)
-            if not message:
-                message = f"internal error in request {number}; the daemon's log has the details"
-                INTERNAL_ERRORS.append(number)
-                _LOG.error(INTERNAL_ERROR_LINE)
-            return error_format.answer(500, message)
+            return error_format.answer(500, _report_failure(error, request, number))
 
     async def add_headers(_: web.Request, response: web.StreamResponse) -> None:
         for name, value in headers.items():

@@ -12,9 +12,7 @@ from labkit.base.types import JsonDict
 from labkit.daemon.labkitd.overlay_endpoints import Endpoint
 from labkit.daemon.labkitd.view_request import STARTING_NS, Route, Sender
 from labkit.host.isolation.anchor import host_name
-from labkit.host.network.capture.sample_request import (
-    listening_ports,
-)
+from labkit.host.network.capture.sample_request import listening_ports
 
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
@@ -49,30 +47,40 @@ def plan_routes(
         return [_custom_route(targets[0], endpoints)]
     targets = [target for target in targets if not target.table.get("is_custom")]
     entry = _entry_node(targets, [table for table in tables if not table.get("is_custom")])
-    on_network = [endpoint for endpoint in targets if endpoint.table["network"] == entry["network"]]
-    remote = [endpoint for endpoint in on_network if endpoint.node != entry["node"]]
-    target = max(remote or on_network, key=lambda endpoint: bool(endpoint.ports))
-    goals = frozenset(endpoint.place for endpoint in remote or on_network)
-    sender = _sender(entry, target, endpoints)
-    open_port = next(iter(listening_ports(target.pid)), 0)
-    note = "" if remote else _same_node_note(lab, target)
-    direct = Route(sender, "tcp" if open_port else "icmp", target.address, open_port, goals, note)
+    target, direct = _direct_route(lab, entry, targets, endpoints)
     # One task of several is reached at its own address.
     addresses = {endpoint.address for endpoint in targets}
     virtual = [ip for ip, tasks in entry["services"].items() if tasks and addresses >= set(tasks)]
     if not target.ports and not virtual:
         return [direct]
     if not entry["is_balancing"]:
-        return [direct._replace(note=f"{_NO_BALANCER} {note}".strip())]
+        return [direct._replace(note=f"{_NO_BALANCER} {direct.note}".strip())]
     if target.ports:
-        published = max(
-            target.ports, key=lambda row: (row["port"] == port, row["protocol"] == "tcp")
-        )
-        protocol = "udp" if published["protocol"] == "udp" else "tcp"
-        # The lab host has its address on the underlay only once there are nodes.
-        address = "127.0.0.1" if entry["node"] == lab.node else entry["host"]
-        return [Route(Sender(lab.node), protocol, address, published["port"], goals, note), direct]
-    return [direct._replace(address=virtual[0]), direct] if open_port else [direct]
+        return [_mesh_route(lab, entry, target, port, direct), direct]
+    return [direct._replace(address=virtual[0]), direct] if direct.port else [direct]
+
+
+def _direct_route(
+    lab: Lab, entry: JsonDict, targets: Sequence[Endpoint], endpoints: Sequence[Endpoint]
+) -> tuple[Endpoint, Route]:
+    """Choose a target, if possible on another node than `entry`, and the route to its address."""
+    on_network = [endpoint for endpoint in targets if endpoint.table["network"] == entry["network"]]
+    remote = [endpoint for endpoint in on_network if endpoint.node != entry["node"]]
+    target = max(remote or on_network, key=lambda endpoint: bool(endpoint.ports))
+    goals = frozenset(endpoint.place for endpoint in remote or on_network)
+    sender = _sender(entry, target, endpoints)
+    port = next(iter(listening_ports(target.pid)), 0)
+    note = "" if remote else _same_node_note(lab, target)
+    return target, Route(sender, "tcp" if port else "icmp", target.address, port, goals, note)
+
+
+def _mesh_route(lab: Lab, entry: JsonDict, target: Endpoint, port: int, direct: Route) -> Route:
+    """Return the route from the lab host to a published port of `entry`, preferably `port`."""
+    published = max(target.ports, key=lambda row: (row["port"] == port, row["protocol"] == "tcp"))
+    protocol = "udp" if published["protocol"] == "udp" else "tcp"
+    # The lab host has its address on the underlay only once there are nodes.
+    address = "127.0.0.1" if entry["node"] == lab.node else entry["host"]
+    return Route(Sender(lab.node), protocol, address, published["port"], direct.goals, direct.note)
 
 
 def _custom_route(target: Endpoint, endpoints: Sequence[Endpoint]) -> Route:

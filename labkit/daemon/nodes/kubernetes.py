@@ -14,7 +14,7 @@ import time
 from collections.abc import Mapping, Sequence
 from functools import partial
 from shlex import quote
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import urlencode
 
 import aiohttp
@@ -238,64 +238,19 @@ class KubernetesManager:
         With `upstream`, a new cluster gets the upstream control plane. Returns the cluster's status
         once all nodes are ready.
         """
-        if nodes < 0 or hollow < 0:
-            raise InvalidParameter(
-                f"invalid number of nodes: {min(nodes, hollow)}", hint="--nodes 3"
-            )
-        if not 0 <= control_planes <= _CONTROL_PLANES_MAX:
-            raise InvalidParameter(
-                f"a cluster has 1 to {_CONTROL_PLANES_MAX} control-plane nodes, not "
-                f"{control_planes}",
-                hint="use 3 or 5: an even number tolerates no more failures than one fewer",
-            )
-        if control_planes > 1 and self._home.namespaces is None:
-            raise InvalidParameter(
-                "cannot start several control planes: a hollow lab has no real nodes",
-                hint="`labkit doctor` shows what real nodes need",
-            )
-        if upstream is not None and self._home.namespaces is None:
-            raise InvalidParameter(
-                "cannot start the upstream control plane: a hollow lab has no real nodes",
-                hint="`labkit doctor` shows what real nodes need",
-            )
-        stand_ins = 0
-        if self._home.namespaces is None:  # nothing runs in a hollow lab, nor on its nodes
-            stand_ins = min(max(nodes, 0 if hollow else 1), REAL_MAX)
-            nodes, hollow = 0, max(nodes, hollow, 1)
-        if nodes > REAL_MAX or hollow > HOLLOW_MAX:
-            raise InvalidParameter(
-                f"cannot start {nodes if nodes > REAL_MAX else hollow} nodes: a lab has at most "
-                f"{REAL_MAX} real nodes and {HOLLOW_MAX} hollow ones",
-                hint="labkit kube start --nodes 3 --hollow 100",
-            )
+        size = _requested_size(
+            _ClusterSize(nodes=nodes, hollow=hollow, control_planes=control_planes),
+            is_upstream=upstream is not None,
+            is_hollow_lab=self._home.namespaces is None,
+        )
         async with self._lock:
-            record = await asyncio.to_thread(self._read_record)
-            if self._home.namespaces is None:
-                record["stand_ins"] = max(stand_ins, record.get("stand_ins", 0))
-            else:  # otherwise pods would be scheduled to nodes that run nothing
-                stand_ins = record.pop("stand_ins", 0)
-                nodes, record["hollow"] = max(nodes, stand_ins), record["hollow"] - stand_ins
+            stored = await asyncio.to_thread(self._read_record)
             binaries = None
-            if upstream is not None or "upstream" in record:
-                _check_upstream_options(record, hollow, control_planes)
-                binaries = await self._select_binaries(upstream, record.get("upstream"))
-            plane_count = control_planes or record["control_planes"] or 1
-            grows = record["control_planes"] == 1 and plane_count > 1
-            if record["control_planes"] not in (0, plane_count) and not grows:
-                raise Conflict(
-                    f"this cluster has {record['control_planes']} control-plane nodes, and that "
-                    "cannot be changed: only a single control plane can grow to several",
-                    hint=f"labkit kube delete; labkit kube start --control-planes {plane_count}",
-                )
-            min_nodes = plane_count if plane_count > 1 or not hollow else 0
-            node_count = max(nodes, len(record["nodes"]), min_nodes)
-            names = [f"{NAME}-{number + 1}" for number in range(node_count)]
-            record = {
-                **record,
-                "nodes": names,
-                "hollow": max(hollow, record["hollow"]),
-                "control_planes": plane_count,
-            }
+            if upstream is not None or "upstream" in stored:
+                _check_upstream_options(stored, size.hollow, control_planes)
+                binaries = await self._select_binaries(upstream, stored.get("upstream"))
+            record = _grown_record(stored, size)
+            names = record["nodes"]
             new_nodes = [name for name in names if name not in self._nodes.all]
             self._nodes.check_capacity(len(new_nodes), hollow=False)
             is_new = not await asyncio.to_thread(self._file.parent.exists)
@@ -305,6 +260,7 @@ class KubernetesManager:
                 if binaries is not None:
                     startup = await self._start_upstream(record, binaries, upstream is not None)
                 else:
+                    grows = stored["control_planes"] == 1 and record["control_planes"] > 1
                     await self._start_components(record, grows=grows)
                 await self._nodes.share(new_nodes, mounts)
             except Exception:
@@ -613,6 +569,70 @@ class KubernetesManager:
             if node.host is not None:
                 await Images(node.host.images, self._shared_images).find(image)
         return [node.name for node in nodes if node.host is not None]
+
+
+class _ClusterSize(NamedTuple):
+    """The least numbers of nodes that a start asks for."""
+
+    nodes: int
+    hollow: int
+    control_planes: int
+    stand_ins: int | None = None
+    """Only in a hollow lab: how many of the hollow nodes take the place of real ones."""
+
+
+def _requested_size(size: _ClusterSize, *, is_upstream: bool, is_hollow_lab: bool) -> _ClusterSize:
+    """Return the size to start in this kind of lab. Raises InvalidParameter."""
+    if (fewest := min(size.nodes, size.hollow)) < 0:
+        raise InvalidParameter(f"invalid number of nodes: {fewest}", hint="--nodes 3")
+    if not 0 <= size.control_planes <= _CONTROL_PLANES_MAX:
+        raise InvalidParameter(
+            f"a cluster has 1 to {_CONTROL_PLANES_MAX} control-plane nodes, not "
+            f"{size.control_planes}",
+            hint="use 3 or 5: an even number tolerates no more failures than one fewer",
+        )
+    if is_hollow_lab and (size.control_planes > 1 or is_upstream):
+        planes = (
+            "several control planes" if size.control_planes > 1 else "the upstream control plane"
+        )
+        raise InvalidParameter(
+            f"cannot start {planes}: a hollow lab has no real nodes",
+            hint="`labkit doctor` shows what real nodes need",
+        )
+    if is_hollow_lab:  # nothing runs in it, nor on its nodes
+        stand_ins = min(max(size.nodes, 0 if size.hollow else 1), REAL_MAX)
+        size = size._replace(nodes=0, hollow=max(size.nodes, size.hollow, 1), stand_ins=stand_ins)
+    if size.nodes > REAL_MAX or size.hollow > HOLLOW_MAX:
+        raise InvalidParameter(
+            f"cannot start {size.nodes if size.nodes > REAL_MAX else size.hollow} nodes: a lab has "
+            f"at most {REAL_MAX} real nodes and {HOLLOW_MAX} hollow ones",
+            hint="labkit kube start --nodes 3 --hollow 100",
+        )
+    return size
+
+
+def _grown_record(stored: JsonDict, size: _ClusterSize) -> JsonDict:
+    """Return a cluster's record with at least the nodes of `size`. Raises Conflict."""
+    record, nodes = dict(stored), size.nodes
+    if size.stand_ins is not None:
+        record["stand_ins"] = max(size.stand_ins, record.get("stand_ins", 0))
+    else:  # otherwise pods would be scheduled to nodes that run nothing
+        stand_ins = record.pop("stand_ins", 0)
+        nodes, record["hollow"] = max(nodes, stand_ins), record["hollow"] - stand_ins
+    plane_count = size.control_planes or record["control_planes"] or 1
+    if record["control_planes"] not in (0, 1, plane_count):
+        raise Conflict(
+            f"this cluster has {record['control_planes']} control-plane nodes, and that "
+            "cannot be changed: only a single control plane can grow to several",
+            hint=f"labkit kube delete; labkit kube start --control-planes {plane_count}",
+        )
+    min_nodes = plane_count if plane_count > 1 or not size.hollow else 0
+    node_count = max(nodes, len(record["nodes"]), min_nodes)
+    return record | {
+        "nodes": [f"{NAME}-{number + 1}" for number in range(node_count)],
+        "hollow": max(size.hollow, record["hollow"]),
+        "control_planes": plane_count,
+    }
 
 
 def _check_upstream_options(record: JsonDict, hollow: int, control_planes: int) -> None:

@@ -6,6 +6,7 @@ Containers created on an overlay get their address from the swarm.
 from __future__ import annotations
 
 import contextlib
+from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 from aiohttp import web
@@ -28,96 +29,101 @@ class Host(ContainerHost, NetworkHost, Protocol):
 
 def routes(member: Member) -> tuple[Route[Host], ...]:
     """Return the routes that override those with the same paths in networks.py."""
-
-    async def networks(call: Call[Host]) -> web.Response:
-        rows = call.state.networks.list(call.filters())
-        try:
-            overlays = await member.overlays(call.request.query_string)
-        except LabkitError:
-            overlays = []  # no leader: local networks can still be listed
-        overlays += member.worker_ingress(call.filters())
-        local_ids = {network["Id"] for network in rows}
-        rows += [network for network in overlays if network["Id"] not in local_ids]
-        return json_response(sorted(rows, key=lambda network: str(network["Name"])))
-
-    async def inspect(call: Call[Host]) -> web.StreamResponse:
-        scope = call.text("scope")
-        if scope == "swarm" and await member.overlays(""):
-            return await member.forward(call.request)
-        try:
-            details = call.state.networks.inspect(call.params["id"])
-            if scope not in (None, details["Scope"]):
-                raise NotFound(f"network {call.params['id']} not found")
-            overlay_details = member.overlay_details(details["Id"], verbose=call.flag("verbose"))
-            return json_response({**details, **overlay_details})
-        except NotFound:
-            reference = call.params["id"]
-            for ingress in member.worker_ingress({}):
-                is_meant = reference == ingress["Name"] or ingress["Id"].startswith(reference)
-                if is_meant and scope != "local":
-                    return json_response(ingress)
-            if not await member.overlays(""):
-                raise
-            return await member.forward(call.request)
-
-    async def create(call: Call[Host]) -> web.StreamResponse:
-        body = await call.body()
-        if body.get("Driver") == "overlay" or body.get("Scope") == "swarm":
-            return await member.forward(call.request)
-        return await network_create(call)
-
-    async def remove(call: Call[Host]) -> web.StreamResponse:
-        reference = call.params["id"]
-        try:
-            is_local = call.state.networks.inspect(reference)["Scope"] == "local"
-        except NotFound:
-            is_ingress = any(row["Name"] == reference for row in member.worker_ingress({}))
-            is_local = not is_ingress and not await member.overlays("")
-        if not is_local:
-            return await member.forward(call.request)
-        await run_shielded(call.state.networks.remove(reference))
-        return web.Response(status=204)
-
-    async def prune(call: Call[Host]) -> web.Response:
-        report = await run_shielded(call.state.networks.prune(call.filters()))
-        names = list(report["NetworksDeleted"] or ())
-        with contextlib.suppress(Unavailable):  # no leader: report the local networks
-            names += await run_shielded(
-                member.prune_overlays(call.request.rel_url.raw_query_string)
-            )
-        return json_response({"NetworksDeleted": names or None})
-
-    async def create_container(call: Call[Host]) -> web.Response:
-        name, platform = call.text("name"), call.text("platform")
-        requested = with_old_defaults(await call.body(), call.version)
-
-        async def create() -> Any:
-            body = await member.attached(requested, name or "")
-            try:
-                return await call.state.containers.create(body, name=name, platform=platform)
-            except BaseException:
-                await member.detached(body)  # the client pulls the image and retries
-                raise
-
-        return json_response(await run_shielded(create()), status=201)
-
-    async def connect(call: Call[Host]) -> web.Response:
-        if await run_shielded(member.connect(call.params["id"], await call.body())):
-            return web.Response(status=200)
-        return await network_connect(call)
-
-    async def disconnect(call: Call[Host]) -> web.Response:
-        if await run_shielded(member.disconnect(call.params["id"], await call.body())):
-            return web.Response(status=200)
-        return await network_disconnect(call)
-
     return (
-        post("/containers/create", create_container),
-        post("/networks/{id}/connect", connect),
-        post("/networks/{id}/disconnect", disconnect),
-        get("/networks", networks),
-        post("/networks/create", create),
-        post("/networks/prune", prune),
-        get("/networks/{id}", inspect),
-        delete("/networks/{id}", remove),
+        post("/containers/create", partial(_create_container, member)),
+        post("/networks/{id}/connect", partial(_connect, member)),
+        post("/networks/{id}/disconnect", partial(_disconnect, member)),
+        get("/networks", partial(_list_networks, member)),
+        post("/networks/create", partial(_create_network, member)),
+        post("/networks/prune", partial(_prune_networks, member)),
+        get("/networks/{id}", partial(_inspect_network, member)),
+        delete("/networks/{id}", partial(_remove_network, member)),
     )
+
+
+async def _list_networks(member: Member, call: Call[Host]) -> web.Response:
+    rows = call.state.networks.list(call.filters())
+    try:
+        overlays = await member.overlays(call.request.query_string)
+    except LabkitError:
+        overlays = []  # no leader: local networks can still be listed
+    overlays += member.worker_ingress(call.filters())
+    local_ids = {network["Id"] for network in rows}
+    rows += [network for network in overlays if network["Id"] not in local_ids]
+    return json_response(sorted(rows, key=lambda network: str(network["Name"])))
+
+
+async def _inspect_network(member: Member, call: Call[Host]) -> web.StreamResponse:
+    scope = call.text("scope")
+    if scope == "swarm" and await member.overlays(""):
+        return await member.forward(call.request)
+    try:
+        details = call.state.networks.inspect(call.params["id"])
+        if scope not in (None, details["Scope"]):
+            raise NotFound(f"network {call.params['id']} not found")
+        overlay_details = member.overlay_details(details["Id"], verbose=call.flag("verbose"))
+        return json_response({**details, **overlay_details})
+    except NotFound:
+        reference = call.params["id"]
+        for ingress in member.worker_ingress({}):
+            is_meant = reference == ingress["Name"] or ingress["Id"].startswith(reference)
+            if is_meant and scope != "local":
+                return json_response(ingress)
+        if not await member.overlays(""):
+            raise
+        return await member.forward(call.request)
+
+
+async def _create_network(member: Member, call: Call[Host]) -> web.StreamResponse:
+    body = await call.body()
+    if body.get("Driver") == "overlay" or body.get("Scope") == "swarm":
+        return await member.forward(call.request)
+    return await network_create(call)
+
+
+async def _remove_network(member: Member, call: Call[Host]) -> web.StreamResponse:
+    reference = call.params["id"]
+    try:
+        is_local = call.state.networks.inspect(reference)["Scope"] == "local"
+    except NotFound:
+        is_ingress = any(row["Name"] == reference for row in member.worker_ingress({}))
+        is_local = not is_ingress and not await member.overlays("")
+    if not is_local:
+        return await member.forward(call.request)
+    await run_shielded(call.state.networks.remove(reference))
+    return web.Response(status=204)
+
+
+async def _prune_networks(member: Member, call: Call[Host]) -> web.Response:
+    report = await run_shielded(call.state.networks.prune(call.filters()))
+    names = list(report["NetworksDeleted"] or ())
+    with contextlib.suppress(Unavailable):  # no leader: report the local networks
+        names += await run_shielded(member.prune_overlays(call.request.rel_url.raw_query_string))
+    return json_response({"NetworksDeleted": names or None})
+
+
+async def _create_container(member: Member, call: Call[Host]) -> web.Response:
+    name, platform = call.text("name"), call.text("platform")
+    requested = with_old_defaults(await call.body(), call.version)
+
+    async def create() -> Any:
+        body = await member.attached(requested, name or "")
+        try:
+            return await call.state.containers.create(body, name=name, platform=platform)
+        except BaseException:
+            await member.detached(body)  # the client pulls the image and retries
+            raise
+
+    return json_response(await run_shielded(create()), status=201)
+
+
+async def _connect(member: Member, call: Call[Host]) -> web.Response:
+    if await run_shielded(member.connect(call.params["id"], await call.body())):
+        return web.Response(status=200)
+    return await network_connect(call)
+
+
+async def _disconnect(member: Member, call: Call[Host]) -> web.Response:
+    if await run_shielded(member.disconnect(call.params["id"], await call.body())):
+        return web.Response(status=200)
+    return await network_disconnect(call)

@@ -35,7 +35,7 @@ from labkit.base.kubeapi.timestamps import micro_stamp
 from labkit.base.network.address_ranges import PODS
 from labkit.base.types import Json
 from labkit.cluster.control import Update, Write
-from labkit.cluster.control.controller import Event
+from labkit.cluster.control.controller import NEW, Event
 from labkit.cluster.kube.apiserver.metrics import Usage
 from labkit.cluster.kube.controllers.node_lifecycle import GRACE_S
 from labkit.cluster.kube.kubelet.eviction import ANNOTATION
@@ -143,27 +143,10 @@ class KubeletEndpoints:
     # -- nodes --------------------------------------------------
 
     async def _register(self, name: str, body: Json) -> Json:
-        async with self._register_lock:  # no two nodes may get the same pod CIDR
-            return await self._join(name, body)
-
-    async def _join(self, name: str, body: Json) -> Json:
         key = f"nodes/{name}"
-        self._record_heartbeat(name)
-        existing = self._cluster.registry.get_latest(key)
-        now = self._cluster.now()
-        status = {**body["status"], "conditions": conditions(now)}
-        if existing is None:
-            value = {
-                "metadata": {"name": name, "labels": body["labels"]},
-                "spec": initial_node_spec(body["labels"], self._free_pod_cidr()),
-                "status": status,
-            }
-            if await self._cluster.commit([Write(key, value, 0)]) is None:
-                return await self._join(name, body)  # another API server allocated that CIDR
-            self._event(name, f"nodes/{name}", "Starting", "Starting kubelet.")
-        else:  # a worker may have become a control-plane node
-            await self._cluster.commit([Write(key, {"metadata": {"labels": body["labels"]}})])
-        await self._renew_lease(name, {"status": status} if existing is not None else {})
+        async with self._register_lock:  # no two nodes may get the same pod CIDR
+            while not await self._try_register(name, body):
+                pass
         self._event(name, key, "NodeReady", f"Node {name} status is now: NodeReady")
         node = self._cluster.registry.get_latest(key)
         kube_system = self._cluster.registry.get_latest("namespaces/kube-system")
@@ -174,6 +157,24 @@ class KubeletEndpoints:
             "pods": node["spec"]["podCIDR"],
             "every_pod": str(CLUSTER_CIDR),
         }
+
+    async def _try_register(self, name: str, body: Json) -> bool:
+        """Create or update a Node and its Lease; False if another API server took its pod CIDR."""
+        key, labels = f"nodes/{name}", body["labels"]
+        self._record_heartbeat(name)
+        status = {**body["status"], "conditions": conditions(self._cluster.now())}
+        if self._cluster.registry.get_latest(key) is not None:
+            # A worker may have become a control-plane node.
+            await self._cluster.commit([Write(key, {"metadata": {"labels": labels}})])
+            await self._renew_lease(name, {"status": status})
+            return True
+        spec = initial_node_spec(labels, self._free_pod_cidr())
+        node = {"metadata": {"name": name, "labels": labels}, "spec": spec, "status": status}
+        if await self._cluster.commit([Write(key, node, NEW)]) is None:
+            return False
+        self._event(name, key, "Starting", "Starting kubelet.")
+        await self._renew_lease(name, {})
+        return True
 
     def _free_pod_cidr(self) -> str:
         taken = {
@@ -198,7 +199,7 @@ class KubeletEndpoints:
         if node is None:
             return {"known": False}
         if self._cluster.registry.get_latest(key) is None:
-            writes.append(Write(key, {"metadata": {"name": name}, "spec": spec}, 0))
+            writes.append(Write(key, {"metadata": {"name": name}, "spec": spec}, NEW))
         else:
             writes.append(Write(key, {"spec": spec}))
         before = conditions_of(node["status"])
@@ -226,10 +227,7 @@ class KubeletEndpoints:
         for pod in node_pods:
             containers = body["pods"].get(kubelet_uid(pod.value))
             if containers:
-                used = {
-                    name_of_container: (cpu, memory)
-                    for name_of_container, (cpu, memory) in containers.items()
-                }
+                used = {container: (cpu, memory) for container, (cpu, memory) in containers.items()}
                 load[pod.key] = Usage(now, window_s, used)
         if body["node"]:
             load[f"nodes/{name}"] = Usage(now, window_s, {"": tuple(body["node"])})
@@ -242,24 +240,21 @@ class KubeletEndpoints:
         if node is None:
             return None
         before = conditions_of(node.get("status"))
-        if pressures(before) != pressures(
-            new_conditions := conditions(self._cluster.now(), before, lacking)
-        ):
-            await self._cluster.commit([Write(key, {"status": {"conditions": new_conditions}})])
+        after = conditions(self._cluster.now(), before, lacking)
+        if pressures(before) != pressures(after):
+            await self._cluster.commit([Write(key, {"status": {"conditions": after}})])
             for resource in lacking:
                 message = f"Attempting to reclaim {resource}"
                 self._event(name, key, "EvictionThresholdMet", message, is_warning=True)
-        annotations = annotations_of(node)
-        return annotations.get(ANNOTATION)
+        return annotations_of(node).get(ANNOTATION)
 
     # -- updates sent to a node --------------------------------------------------------------------
 
     async def _stream_node_updates(self, call: Call[None]) -> web.StreamResponse:
         name = call.params["name"]
         _check_sender(call)
-        await (
-            self._cluster.read_barrier()
-        )  # the kubelet may have newer data from another API server
+        # The kubelet may have newer data from another API server.
+        await self._cluster.read_barrier()
         changed = asyncio.Event()
         node_set = NodeSet(
             self._cluster.view, name, partial(self._cluster.record, "kubelet", host=name)
@@ -280,9 +275,8 @@ class KubeletEndpoints:
                     async with asyncio.timeout(_BOOKMARK_S):
                         await changed.wait()
                 except TimeoutError:
-                    await (
-                        self._cluster.read_barrier()
-                    )  # check that this server itself still receives updates
+                    # Check that this server itself still receives updates.
+                    await self._cluster.read_barrier()
         except (ConnectionError, StoreTimeoutError):
             return response
         finally:
@@ -293,12 +287,11 @@ class KubeletEndpoints:
         pod = self._cluster.registry.get_latest(str(body["pod"]))
         if pod is None or pod["spec"].get("nodeName") != name or mirrored_uid(pod):
             raise NotFound(f"{body['pod']} is not on node {name}")
-        namespace, account = pod["metadata"]["namespace"], pod["spec"].get("serviceAccountName")
-        service_account = self._cluster.registry.get_latest(
-            f"serviceaccounts/{namespace}/{account or 'default'}"
-        )
+        account = pod["spec"].get("serviceAccountName") or "default"
+        account_key = f"serviceaccounts/{pod['metadata']['namespace']}/{account}"
+        service_account = self._cluster.registry.get_latest(account_key)
         if service_account is None:
-            raise NotFound(f'serviceaccounts "{account or "default"}" not found')
+            raise NotFound(f'serviceaccounts "{account}" not found')
         token, expires_at = self._tokens.issue(
             service_account, pod=pod, audiences=(body.get("audience") or AUDIENCE,)
         )
@@ -311,62 +304,57 @@ class KubeletEndpoints:
         node = self._cluster.view.value(f"nodes/{name}")
         if node is None:
             raise NotFound(f'nodes "{name}" not found')
-        missing, author, errors = dict(body["pods"]), f"kubelet {name}", []
+        static_pods, mirrored, errors = body["pods"], set(), []
         for obj in list(self._cluster.view.by("pods", "node", name)):
             uid = mirrored_uid(obj.value)
+            is_current = uid in static_pods and uid not in mirrored
             # A deleted mirror pod returns only at the kubelet's next request: `kubectl delete` can
             # wait forever for a pod that is replaced at once.
-            is_outdated = missing.pop(uid, None) is None
-            if uid and (is_outdated or is_terminating(obj.value)):
-                await self._cluster.commit([Write(obj.key, None, obj.revision)], author)
-        for pod in missing.values():
-            check_self_contained(pod)
-            if pod["spec"]["nodeName"] != name:
-                raise Forbidden(f"node {name} may create only its own mirror pods")
-            key, namespace = pod_key(pod), pod["metadata"]["namespace"]
-            try:
-                if self._cluster.view.get(f"namespaces/{namespace}") is None:
-                    errors.append(f'{key}: namespaces "{namespace}" not found')
-                elif self._cluster.registry.get_latest(key) is not None:
-                    errors.append(f"{key}: another pod has this name")
-                else:
-                    await self._cluster.commit([Write(key, mirror_pod(pod, node), 0)], author)
-            except StatusError as error:
-                errors.append(f"{key}: {error.message}")
+            mirrored.add(uid)
+            if uid and (not is_current or is_terminating(obj.value)):
+                await self._cluster.commit([Write(obj.key, None, obj.revision)], f"kubelet {name}")
+        for uid, pod in static_pods.items():
+            if uid not in mirrored and (error := await self._create_mirror_pod(name, node, pod)):
+                errors.append(f"{pod_key(pod)}: {error}")
         return {"errors": errors}
+
+    async def _create_mirror_pod(self, name: str, node: Json, pod: Json) -> str:
+        """Create a static pod's mirror, or return why it was refused."""
+        check_self_contained(pod)
+        if pod["spec"]["nodeName"] != name:
+            raise Forbidden(f"node {name} may create only its own mirror pods")
+        key, namespace = pod_key(pod), pod["metadata"]["namespace"]
+        if self._cluster.view.get(f"namespaces/{namespace}") is None:
+            return f'namespaces "{namespace}" not found'
+        if self._cluster.registry.get_latest(key) is not None:
+            return "another pod has this name"
+        try:
+            await self._cluster.commit([Write(key, mirror_pod(pod, node), NEW)], f"kubelet {name}")
+        except StatusError as error:
+            return error.message
+        return ""
 
     async def _reports(self, name: str, body: Json) -> Json:
         self._record_heartbeat(name)
-        registry, now = self._cluster.registry, self._cluster.now()
-
-        def own_pod(key: str, uid: str) -> Json | None:
-            """A report may be about an earlier pod of that name, or, if forged, another node's."""
-            pod = registry.get_latest(key)
-            if pod and kubelet_uid(pod) == uid and pod["spec"].get("nodeName") == name:
-                return pod
-            return None
-
-        writes = []
+        writes, now = [], self._cluster.now()
         for key, uid, status in body.get("statuses") or ():
-            if (pod := own_pod(key, uid)) is None:
-                continue
-            old_status = pod.get("status") or {}
-            removed_fields = {
-                field: None
-                for field in KUBELET_STATUS_FIELDS
-                if field in old_status and field not in status
-            }
-            writes.append(
-                Write(key, {"status": {**removed_fields, **with_times(status, old_status, now)}})
-            )
+            if pod := self._pod_on_node(name, key, uid):
+                writes.append(_status_write(key, pod, status, now))
         for key, uid in body.get("gone") or ():
-            if (pod := own_pod(key, uid)) is not None and is_terminating(pod):
+            if (pod := self._pod_on_node(name, key, uid)) and is_terminating(pod):
                 writes.append(_final_delete(key, pod))
         for involved_object, reason, message, is_warning in body.get("events") or ():
             self._event(name, involved_object, reason, message, is_warning=is_warning)
         if writes:
             await self._cluster.commit(writes, f"kubelet {name}")
         return {}
+
+    def _pod_on_node(self, node: str, key: str, uid: str) -> Json | None:
+        """Return a reported pod, unless it is an earlier one of that name, or another node's."""
+        pod = self._cluster.registry.get_latest(key)
+        if pod and kubelet_uid(pod) == uid and pod["spec"].get("nodeName") == node:
+            return pod
+        return None
 
     def _event(
         self,
@@ -378,6 +366,12 @@ class KubeletEndpoints:
         is_warning: bool = False,
     ) -> None:
         self._cluster.record("kubelet", Event(involved_object, reason, message, is_warning), node)
+
+
+def _status_write(key: str, pod: Json, status: Json, now: float) -> Write:
+    old = pod.get("status") or {}
+    removed = [field for field in KUBELET_STATUS_FIELDS if field in old and field not in status]
+    return Write(key, {"status": {**dict.fromkeys(removed), **with_times(status, old, now)}})
 
 
 def _final_delete(key: str, pod: Json) -> Write:

@@ -240,6 +240,20 @@ class PodRuntime:
                 self._report_unimplemented(self._pod_of(uid))
             case actions.RunSandbox(attempt):
                 return await self._sandboxes.make(uid, self._pod_of(uid), attempt)
+            case actions.ResizePod():
+                return await self._resize(uid, action)
+            case actions.StopSandbox():
+                await self._sandboxes.end(uid)
+            case actions.RemovePod():
+                await self._remove_pod(uid)
+            case actions.ConfirmDeletion():
+                await self._confirm_deletion(self._pod_of(uid))
+            case _:
+                return await self._perform_on_container(uid, action)
+        return None
+
+    async def _perform_on_container(self, uid: str, action: Any) -> Any:
+        match action:
             case actions.InspectImage(_, image):
                 return await self._images.inspect_if_present(image)
             case actions.PullImage(_, image):
@@ -254,16 +268,8 @@ class PodRuntime:
                 return await self._probe(uid, container, kind)
             case actions.StopContainer():
                 return await self._stop(uid, action)
-            case actions.ResizePod():
-                return await self._resize(uid, action)
             case actions.RemoveContainers(ids):
                 await self._remove_containers(ids)
-            case actions.StopSandbox():
-                await self._sandboxes.end(uid)
-            case actions.RemovePod():
-                await self._remove_pod(uid)
-            case actions.ConfirmDeletion():
-                await self._confirm_deletion(self._pod_of(uid))
         return None
 
     async def _remove_containers(self, ids: Iterable[str]) -> None:

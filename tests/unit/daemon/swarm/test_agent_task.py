@@ -187,67 +187,67 @@ def test_an_unassigned_container_is_stopped_and_removed():
     ]
 
 
+class RandomEngine:
+    """A model of the engine and the manager, which answer and change in a random order."""
+
+    def __init__(self, seed):
+        self.seed, self.rng = seed, random.Random(seed)
+        self.container, self.starts, self.is_assigned = None, 0, True
+        self.doing = []
+
+    def next_event(self):
+        choice = self.rng.random()
+        if self.doing and choice < 0.6:
+            return self.finish(self.doing.pop(self.rng.randrange(len(self.doing))))
+        if self.container is not None and self.container.is_live and choice < 0.7:
+            self.container = observed_container("exited", 1)
+            return RuntimeEvent(self.container)
+        if self.is_assigned and choice < 0.8:
+            return Assigned(task(TaskState.SHUTDOWN))
+        if choice < 0.85:
+            self.is_assigned = False
+            return Unassigned()
+        return Due()
+
+    def finish(self, action):
+        if self.rng.random() < 0.15 and not isinstance(action, Start):
+            return Failed(action, "refused")
+        match action:
+            case CreateContainer():
+                self.container = observed_container("created")
+                return Done(action, "c1")
+            case Start():
+                assert self.container is not None
+                assert self.container.status == "created", (self.seed, "started twice")
+                self.starts += 1
+                self.container = observed_container()
+            case Stop() if self.container is not None and self.container.is_live:
+                self.container = observed_container("exited", 137)
+            case Remove():
+                self.container = None
+        return Done(action, self.container)
+
+
 def test_no_event_order_runs_a_task_twice_or_leaks_it():
-    """Random orders of answers, ends and changes of mind, against a model of the engine."""
     for seed in range(400):
-        rng = random.Random(seed)
-        state, container, starts = None, None, 0
-        doing: list = []
-        is_assigned = True
-        at = 0.0
-        events = [Assigned(task())]
-        for _ in range(60):
-            at += 1.0
-            if not events:
-                choice = rng.random()
-                if doing and choice < 0.6:
-                    action = doing.pop(rng.randrange(len(doing)))
-                    if rng.random() < 0.15 and not isinstance(action, Start):
-                        events.append(Failed(action, "refused"))
-                        continue
-                    match action:
-                        case CreateContainer():
-                            container = observed_container("created")
-                            events.append(Done(action, "c1"))
-                        case Start():
-                            assert container is not None
-                            assert container.status == "created", (seed, "started twice")
-                            starts += 1
-                            container = observed_container()
-                            events.append(Done(action, container))
-                        case Stop():
-                            if container is not None and container.is_live:
-                                container = observed_container("exited", 137)
-                            events.append(Done(action, container))
-                        case Remove():
-                            container = None
-                            events.append(Done(action))
-                elif container is not None and container.is_live and choice < 0.7:
-                    container = observed_container("exited", 1)
-                    events.append(RuntimeEvent(container))
-                elif is_assigned and choice < 0.8:
-                    events.append(Assigned(task(TaskState.SHUTDOWN)))
-                elif choice < 0.85:
-                    is_assigned = False
-                    events.append(Unassigned())
-                else:
-                    events.append(Due())
-            if state is None and not isinstance(events[0], Assigned):
-                events.pop(0)
+        engine, state, events = RandomEngine(seed), None, [Assigned(task())]
+        for at in range(1, 61):
+            event = events.pop(0) if events else engine.next_event()
+            if state is None and not isinstance(event, Assigned):
                 continue
-            if state is None and at > 1.0:
+            if state is None and at > 1:
                 break
-            state, actions = LIFE.step(state, events.pop(0), at)
+            state, actions = LIFE.step(state, event, float(at))
             for action in actions:
                 if isinstance(action, CancelActions):
-                    events += [Failed(task, "given up") for task in doing]
-                    doing.clear()
+                    events += [Failed(pending, "given up") for pending in engine.doing]
+                    engine.doing.clear()
                 elif not isinstance(action, SetTimer):
-                    doing.append(action)
-            assert len(doing) <= 1, (seed, doing)
-        assert starts <= 1, seed
+                    engine.doing.append(action)
+            assert len(engine.doing) <= 1, (seed, engine.doing)
+        assert engine.starts <= 1, seed
         if state is None:
-            assert container is None, (seed, "left behind")
+            assert engine.container is None, (seed, "left behind")
 
 
 @pytest.mark.parametrize(
