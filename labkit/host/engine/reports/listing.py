@@ -265,7 +265,7 @@ class _ContainerFilter:
 
     def _matches_exact_filters(self, container: Container) -> bool:
         mounts = container.definition.mounts
-        actual = {
+        actual: dict[str, Sequence[str]] = {
             "status": [container.state.status],
             "health": [str((container.state.health or {}).get("Status", "none"))],
             "isolation": ["default", ""],
