@@ -18,12 +18,6 @@ from labkit.cluster.kube.kubelet.environment import (
 from labkit.cluster.kube.volumes import claim_name_of
 
 _KINDS = {"configMap": "configmaps", "secret": "secrets"}
-_VARIABLE_SOURCES = {
-    "configMapKeyRef": "configmaps",
-    "configMapRef": "configmaps",
-    "secretKeyRef": "secrets",
-    "secretRef": "secrets",
-}
 _MISSING_KEY = {
     "configmaps": "configmap references non-existent config key",
     "secrets": "references non-existent secret key",
@@ -211,12 +205,16 @@ def _volume_sources(spec: Json) -> Iterator[tuple[str, Json]]:
 
 
 def _variable_sources(spec: Json) -> Iterator[tuple[str, Json]]:
-    entries = []
     for field in ("containers", "initContainers", "ephemeralContainers"):
         for container in spec.get(field) or ():
-            entries += [variable.get("valueFrom") or {} for variable in container.get("env") or ()]
-            entries += container.get("envFrom") or ()
-    for entry in entries:
-        for field, resource in _VARIABLE_SOURCES.items():
-            if field in entry:
-                yield resource, entry[field]
+            for variable in container.get("env") or ():
+                yield from _references_in(variable.get("valueFrom") or {}, suffix="KeyRef")
+            for entry in container.get("envFrom") or ():
+                yield from _references_in(entry, suffix="Ref")
+
+
+def _references_in(entry: Json, suffix: str) -> Iterator[tuple[str, Json]]:
+    """Yield the fields that are named after a kind, such as `secretKeyRef`, with its resource."""
+    for kind, resource in _KINDS.items():
+        if kind + suffix in entry:
+            yield resource, entry[kind + suffix]
