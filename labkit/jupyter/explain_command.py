@@ -13,13 +13,8 @@ from labkit.base.errors import CommandError, Conflict, InvalidParameter, NotFoun
 from labkit.client.diagnosis.collect import Facts
 from labkit.client.diagnosis.findings import Report
 from labkit.client.diagnosis.model import BROWSER, HOST_NAME, parse_destination
-from labkit.client.diagnosis.practice import (
-    concerns_drill,
-    is_advice_paused,
-    is_in_incident,
-    names_drill,
-)
 from labkit.client.ownership.history import opened_exercise
+from labkit.client.selection import Selection
 from labkit.client.targets.selection import current_namespace
 from labkit.commands.explain.subjects import is_kind
 from labkit.commands.explain.survey import explain_connection, explain_lab, explain_name
@@ -29,6 +24,7 @@ from labkit.commands.terminal import TerminalSurface, resume_lesson
 from labkit.commands.unapplied.files import unapplied_manifests
 from labkit.grading.handin.hint_counts import EXPLAIN, count_hint
 from labkit.records.grader_mode import is_grading
+from labkit.records.help_policy import Help
 from labkit.records.labs.incident_records import IncidentRecord, save_incident, unsolved_incidents
 from labkit.views.connection.findings import findings_text, has_survey
 from labkit.views.connection.picture import describe
@@ -58,7 +54,12 @@ In a notebook, `%explain docker run …` shows how a container starts.""",
 )
 
 
-def explain(argv: Sequence[str], surface: Surface, program: str) -> Report | None:
+def explain(
+    argv: Sequence[str],
+    surface: Surface,
+    program: str,
+    selection: Selection | None = None,  # AMBIENT
+) -> Report | None:
     """Return the report that a line asks for, or None if it is answered. Raises LabkitError."""
     line = parse_command_line(program, TABLE, argv, surface)
     if line is None:
@@ -69,43 +70,46 @@ def explain(argv: Sequence[str], surface: Surface, program: str) -> Report | Non
             f"{program} takes a name, a URL, or a source and a destination",
             hint=f"{program} web, or {program} web db:5432",
         )
-    if is_advice_paused():
+    selection = selection or Selection.from_environment()  # AMBIENT
+    if not selection.help.allows(Help.GENERAL):
         raise Conflict("nothing is diagnosed during an exam", hint="finish the exam first")
     host = flags["host"].lower()
     if host and not (HOST_NAME.fullmatch(host) and operands):
         raise InvalidParameter(
             "--host needs a host name and a destination", hint="localhost:8080 --host shop.test"
         )
-    report = _answer(operands, flags["namespace"], host)
+    report = _answer(operands, flags["namespace"], host, selection)
     with contextlib.suppress(CommandError):  # Docker's objects need no valid kubeconfig
-        if current_namespace() != "default":
+        if current_namespace(selection) != "default":
             _name_default_namespace(report)
     examined = {section.title for section in report.sections}
     is_whole_lab = not (operands or flags["namespace"])
-    edited = unapplied_manifests(Path())
+    edited = unapplied_manifests(Path(), selection)
     report.sections[:0] = [item for item in edited if is_whole_lab or item.title in examined]
+    return _counted(report, surface, selection, is_whole_lab=is_whole_lab)
+
+
+def _counted(
+    report: Report, surface: Surface, selection: Selection, *, is_whole_lab: bool
+) -> Report | None:
+    """Count a report on a drill or an incident as a hint, and return what may be shown of it."""
+    policy, unsolved = selection.help, unsolved_incidents(selection.paths)
+    texts = [section.title for section in report.sections]
+    texts += report.connection.texts if report.connection else []
     # A fault in an image or a file is in no section, and must not get an all-clear either.
-    incidents = [item for item in unsolved_incidents() if is_whole_lab or _concerns(report, item)]
+    incidents = [item for item in unsolved if is_whole_lab or item.is_named_in(*texts)]
     if incidents:
-        return _as_hint(report, incidents, surface)
+        return _as_hint(report, incidents, surface, selection)
     # An incident's fault may show in an object with any name.
-    if is_in_incident() and (incidents := unsolved_incidents()):
-        _count(incidents[0], surface)
+    if unsolved and policy.has_incident():
+        _count(unsolved[0], surface)
         return report
-    is_in_drill = is_in_incident() or names_drill(*(section.title for section in report.sections))
-    if is_in_drill or (report.connection and concerns_drill(report.connection)):
+    if policy.has_incident() or policy.is_practised(*texts):
         from labkit.practice.drills.cli import count_diagnosis
 
         if count_diagnosis(shows_fault=report.has_fault or bool(report.findings)):
             surface.out("In a drill, this counts as a hint.\n")
     return report
-
-
-def _concerns(report: Report, incident: IncidentRecord) -> bool:
-    texts = [section.title for section in report.sections]
-    if path := report.connection:
-        texts += [path.source, *(f"{hop.finding} {hop.command}" for hop in path.hops)]
-    return incident.is_named_in(*texts)
 
 
 def _count(incident: IncidentRecord, surface: Surface) -> None:
@@ -115,13 +119,15 @@ def _count(incident: IncidentRecord, surface: Surface) -> None:
     surface.out("In an incident, Explain counts as a hint. Hints cost no points.\n")
 
 
-def _as_hint(report: Report, incidents: list[IncidentRecord], surface: Surface) -> Report | None:
+def _as_hint(
+    report: Report, incidents: list[IncidentRecord], surface: Surface, selection: Selection
+) -> Report | None:
     """Count a diagnosis of incidents as a hint. The first time, only say where to look."""
     _count(incidents[0], surface)
     new = [incident for incident in incidents if not incident.was_explained]
     for incident in new:
         surface.out(f"Where to look at {incident.subjects[0]}: {incident.where_to_look}\n")
-        save_incident(replace(incident, was_explained=True))
+        save_incident(replace(incident, was_explained=True), selection.paths)
     if not new:
         if not report.has_fault:
             surface.out("What follows is only about what runs. Check judges the incident.\n")
@@ -140,31 +146,35 @@ def _name_default_namespace(report: Report) -> None:
 
     for section in report.sections:
         section.findings = [
-            finding._replace(command=complete(finding.command)) for finding in section.findings
+            replace(
+                finding.with_evidence(command=complete(finding.evidence.command)),
+                next_command=complete(finding.next_command),
+            )
+            for finding in section.findings
         ]
     if path := report.connection:
         path.hops = [hop._replace(command=complete(hop.command)) for hop in path.hops]
 
 
-def _answer(operands: Sequence[str], namespace: str, host: str) -> Report:
+def _answer(operands: Sequence[str], namespace: str, host: str, selection: Selection) -> Report:
     if not operands:
-        return explain_lab(namespace)
+        return explain_lab(namespace, selection)
     source = operands[0] if len(operands) == 2 else BROWSER
     text = operands[-1]
     name = "/".join(operands)
     has_kind = False
     if re.match(r"[\w.-]+/", name) and "/" not in source:
-        with Facts() as facts:
+        with Facts(selection) as facts:
             has_kind = is_kind(facts, name.partition("/")[0])
     if (len(operands) == 1 or has_kind) and not host and not re.match(r"\w+://|localhost", text):
         try:
-            return explain_name(name, namespace)
+            return explain_name(name, namespace, selection)
         except NotFound:
             is_destination = re.search(r"[.:/]|^\d+$", text) and not has_kind
             if len(operands) == 1 and not is_destination:
                 raise
     to = parse_destination(re.sub(r"^:?(?=\d+$)", "localhost:", text))
-    return explain_connection(source, to._replace(host_header=host), namespace)
+    return explain_connection(source, to._replace(host_header=host), namespace, selection)
 
 
 def report_text(report: Report) -> str:
@@ -184,7 +194,7 @@ def run_in_terminal(argv: Sequence[str]) -> int:
         )
     if "--help" not in argv:
         resume_lesson()
-    result = explain(argv, surface, "labkit explain")
+    result = explain(argv, surface, "labkit explain", Selection.from_environment())
     if result is not None:
         surface.out(f"{report_text(result)}\n")
     return int(result is not None and (result.has_fault or result.is_unsettled))

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
+from labkit.client.selection import Selection
 from labkit.commands.advice import OUTPUT_CHARACTERS_MAX
 from labkit.commands.surface import BufferSurface
 from labkit.commands.terminal import TerminalSurface, resume_lesson
@@ -27,8 +28,9 @@ _NETWORK_TOOLS = frozenset({"curl", "wget", "nc", "ping", "nslookup"})
 class _RecordingSurface(TerminalSurface):
     """A terminal that keeps the end of its output, and holds back an error's hint."""
 
-    def __init__(self, argv: Sequence[str]) -> None:
+    def __init__(self, argv: Sequence[str], selection: Selection) -> None:
         super().__init__()
+        self._selection = selection
         self._runs_tool = not _NETWORK_TOOLS.isdisjoint(argv) and not argv[-1].endswith("sh")
         self._tail = b""
         self.deferred_hint = ""
@@ -50,9 +52,9 @@ class _RecordingSurface(TerminalSurface):
 
     @property
     def shows_advice(self) -> bool:
-        from labkit.client.diagnosis.practice import is_diagnosis_withheld
+        from labkit.records.help_policy import Help
 
-        return self.wants_advice(0) and not is_diagnosis_withheld()
+        return self.wants_advice(0) and self._selection.help.allows(Help.DIAGNOSIS)
 
     def wants_advice(self, code: int) -> bool:
         """Return whether a person reads the output, and that is about the command line."""
@@ -88,7 +90,7 @@ def run_docker(argv: Sequence[str], client: Client, cwd: Path) -> int:
     from labkit.commands.docker_cli import existing_names, main
 
     resume_lesson()
-    surface = _RecordingSurface(argv)
+    surface = _RecordingSurface(argv, client.selection)
     code = main(argv, client=client, surface=surface, cwd=cwd)
     advice, output = None, surface.output
     if surface.wants_advice(code):
@@ -104,7 +106,9 @@ def run_docker(argv: Sequence[str], client: Client, cwd: Path) -> int:
                     shlex.join(argv), tuple(argv), output, lambda: client, code=code
                 )
                 or surface.deferred_hint
-                or advise_unasked(output, lambda kind: existing_names(kind, client))
+                or advise_unasked(
+                    output, lambda kind: existing_names(kind, client), client.selection.help
+                )
             )
         else:
             advice = remark_on_docker(argv, output, client)
@@ -118,7 +122,7 @@ def run_kubectl(argv: Sequence[str]) -> int:
 
     resume_lesson()
     start_lessons_cluster(["kubectl", *argv])
-    surface = _RecordingSurface(argv)
+    surface = _RecordingSurface(argv, Selection.from_environment())
     code = main(argv, surface=surface, cwd=Path.cwd(), paths=LabPaths.from_environment())
     wants_advice = surface.wants_advice(code) and not surface.hinted
     surface.show_advice(_kubectl_advice(argv, code, surface.output) if wants_advice else None)
@@ -134,7 +138,7 @@ def run_real_kubectl(program: str, line: CommandLine) -> int:
     from labkit.lessons.recording.capture import run_program
 
     argv = line.argv[1:]
-    surface = _RecordingSurface(argv)
+    surface = _RecordingSurface(argv, Selection.from_environment())
     code = run_program([program, *argv], reads_input=line.reads_input, on_error=surface.err_bytes)
     output = surface.output
     hint = hint_for_error(None, output) if code else None

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, NamedTuple
 from labkit.base.dockerapi.compose_labels import parse_dependencies
 from labkit.base.types import Json
 from labkit.client.diagnosis.docker_connection import walk_from_container
-from labkit.client.diagnosis.docker_facts import Container, Engines
+from labkit.client.diagnosis.docker_facts import Container, Engines, Service
 from labkit.client.diagnosis.docker_ports import reach_published
-from labkit.client.diagnosis.mentions import in_command, in_variables, variables_of
+from labkit.client.diagnosis.mentions import in_command, in_variables
 from labkit.client.diagnosis.model import BROWSER, Destination, Diagnosis, is_local
 from labkit.client.diagnosis.traffic import Traffic, container_traffic, pod_traffic
 from labkit.client.targets.selection import DEFAULT_NODE
@@ -35,35 +35,56 @@ def between_containers(
     engines: Engines, members: Mapping[str, Sequence[Container]], stack: str = ""
 ) -> Iterator[Connection]:
     """Yield the connections of a Compose project or a stack, given its containers by service."""
+    services = [service for service in engines.services if stack and service.stack == stack]
     owners = {name: name for name in members}
-    published: dict[str, set[tuple[int, str]]] = {name: set() for name in members}
     for name, containers in members.items():
         for container in containers:
             owners |= dict.fromkeys(container.names, name)
-            if container.is_live and container.node == DEFAULT_NODE:
-                published[name] |= {(item.host_port, item.protocol) for item in container.bindings}
-    for service in engines.services:
-        if stack and service.stack == stack:
-            owners |= dict.fromkeys(service.names, service.short_name)
-            mesh = [port for port in service.ports if port.get("PublishMode") != "host"]
-            published[service.short_name] |= {(p["PublishedPort"], p["Protocol"]) for p in mesh}
+    for service in services:
+        owners |= dict.fromkeys(service.names, service.short_name)
     for name, containers in members.items():
-        for port, protocol in sorted(published[name])[:_DESTINATIONS_MAX]:
+        published = _published(containers, [item for item in services if item.short_name == name])
+        for port, protocol in sorted(published)[:_DESTINATIONS_MAX]:
             to = Destination("127.0.0.1", port, protocol)
             result = Diagnosis(BROWSER, to._replace(host="localhost"))
             reach_published(result, engines, "", DEFAULT_NODE, to)
             yield Connection("", name, result)
-        # One that has crashed may have done so for want of a connection.
-        sources = [item for item in containers if item.is_live]
-        sources += [item for item in containers if 0 < item.details["State"]["ExitCode"] < 128]
-        failing = _failing(container_traffic(engines, sources[0])) if sources else {}
-        for host, result in failing.items():
-            yield Connection(name, owners.get(host, ""), result)
-        for to in _configured(sources[0], owners) if sources else ():
-            is_own_url = is_local(to.host) and (to.port, to.protocol) in published[name]
-            if not is_own_url and _host(to) not in failing:
-                result = walk_from_container(engines, sources[0], to)
-                yield Connection(name, owners.get(to.host, ""), result)
+        if source := _representative(containers):
+            for host, result in _outgoing(engines, source, owners, published):
+                yield Connection(name, owners.get(host, ""), result)
+
+
+def _published(
+    containers: Sequence[Container], services: Sequence[Service]
+) -> set[tuple[int, str]]:
+    """Return the ports, with their protocols, at which a browser reaches a member."""
+    ports = set()
+    for container in containers:
+        if container.is_live and container.node == DEFAULT_NODE:
+            ports |= {(item.host_port, item.protocol) for item in container.bindings}
+    for service in services:
+        mesh = [port for port in service.ports if port.get("PublishMode") != "host"]
+        ports |= {(port["PublishedPort"], port["Protocol"]) for port in mesh}
+    return ports
+
+
+def _representative(containers: Sequence[Container]) -> Container | None:
+    """Return a replica that runs, or else one that may have crashed for want of a connection."""
+    live = [item for item in containers if item.is_live]
+    crashed = [item for item in containers if 0 < item.details["State"]["ExitCode"] < 128]
+    return next(iter(live or crashed), None)
+
+
+def _outgoing(
+    engines: Engines, source: Container, owners: Mapping[str, str], published: set[tuple[int, str]]
+) -> Iterator[tuple[str, Diagnosis]]:
+    """Yield the hosts that a container fails to reach, and the others that its settings name."""
+    failing = _failing(container_traffic(engines, source))
+    yield from failing.items()
+    for to in _configured(source, owners):
+        is_own_url = is_local(to.host) and (to.port, to.protocol) in published
+        if not is_own_url and _host(to) not in failing:
+            yield to.host, walk_from_container(engines, source, to)
 
 
 def _host(to: Destination) -> str:
@@ -78,10 +99,8 @@ def _failing(traffic: Iterable[Traffic]) -> dict[str, Diagnosis]:
 
 
 def _configured(container: Container, owners: Mapping[str, str]) -> list[Destination]:
-    config = container.details["Config"]
-    argv = [*(config.get("Entrypoint") or ()), *(config.get("Cmd") or ())]
-    destinations = in_variables(variables_of(config.get("Env")), owners)
-    destinations += in_command(" ".join(argv), owners)
+    destinations = in_variables(container.variables, owners)
+    destinations += in_command(" ".join(container.argv), owners)
     named = {owners.get(to.host) for to in destinations}
     for need in parse_dependencies(container.label("com.docker.compose.depends_on")):
         if need["service"] not in named and need["condition"] != "service_completed_successfully":

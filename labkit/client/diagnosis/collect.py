@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any, Self
 
 from labkit.base.errors import LabkitError, NotFound
 from labkit.base.files.text_files import read_text
-from labkit.base.lab.paths import LabPaths
 from labkit.base.network.socket_probe import (
     Attempt,
     Listener,
@@ -35,8 +34,8 @@ from labkit.client.diagnosis.hops import Nodes
 from labkit.client.diagnosis.model import Destination, Sockets
 from labkit.client.lesson_labs import spare_ports
 from labkit.client.node_contexts import node_address
+from labkit.client.selection import Selection
 from labkit.client.targets.selection import DEFAULT_NODE, ClusterTarget, selected_cluster
-from labkit.records.help_policy import help_policy
 
 if TYPE_CHECKING:
     from labkit.client.diagnosis.kube_facts import Cluster
@@ -62,11 +61,17 @@ _COMPOSE_FILE_BYTES_MAX = 256 * 1024
 class Facts:
     """The state at one moment. Each part is read once, when it is first needed."""
 
-    def __init__(self, engine: Client | None = None, lab: LabClient | None = None) -> None:
+    def __init__(
+        self,
+        selection: Selection | None = None,  # AMBIENT
+        engine: Client | None = None,
+        lab: LabClient | None = None,
+    ) -> None:
+        selection = selection or Selection.from_environment()  # AMBIENT
+        self.selection, self.help = selection, selection.help
         self._clients = contextlib.ExitStack()
-        self.engine = engine or self._owned(Client.from_environment())
-        self._lab = lab or self._owned(LabClient())
-        self.help = help_policy(LabPaths.from_environment())
+        self.engine = engine or self._owned(Client.selected(selection))
+        self._lab = lab or self._owned(LabClient(selection))
         self._sockets: dict[tuple[str, str], Sockets | None] = {}
         self._started: dict[str, dict[str, Container]] = {}
         self._listed: set[str] = set()
@@ -109,8 +114,8 @@ class Facts:
     def engine_of(self, node: str) -> Client:
         """Return the client of a node's engine."""
         if node not in self._engines:
-            address = None if node == DEFAULT_NODE else node_address(node)
-            self._engines[node] = self._owned(Client(address))
+            address = None if node == DEFAULT_NODE else node_address(node, self.selection.paths)
+            self._engines[node] = self._owned(Client(self.selection, address))
         return self._engines[node]
 
     def _optional(self, name: str, **query: Any) -> Any:
@@ -162,7 +167,7 @@ class Facts:
         if not self.engine.lab_node:
             return Machine()
         sockets = Sockets(read_listeners(os.getpid()))
-        return Machine(sockets, self._inventory["closed_ports"], spare_ports())
+        return Machine(sockets, self._inventory["closed_ports"], spare_ports(self.selection.paths))
 
     @cached_property
     def engines(self) -> Engines:
@@ -258,7 +263,7 @@ class Facts:
     @cached_property
     def cluster_target(self) -> ClusterTarget | None:
         """The selected cluster, unless it is the lab's and does not run."""
-        target = selected_cluster()
+        target = selected_cluster(self.selection)
         if target is None or (target.is_lab and not self._inventory["has_cluster"]):
             return None
         self._clients.callback(target.client.close)

@@ -28,8 +28,9 @@ from labkit.client.diagnosis.model import (
     listed,
     parse_destination,
 )
-from labkit.client.diagnosis.practice import is_withheld
 from labkit.client.diagnosis.verdict import ATTEMPT, add_attempt
+from labkit.client.selection import Selection
+from labkit.records.help_policy import Help
 
 if TYPE_CHECKING:
     from labkit.client.diagnosis.kube_facts import Cluster
@@ -41,37 +42,64 @@ _DOCKER_KINDS = ("", "container", "service", "task")
 
 
 def diagnose(
-    source: str, destination: str | Destination, *, namespace: str = "", attempt: bool = True
+    source: str,
+    destination: str | Destination,
+    *,
+    namespace: str = "",
+    attempt: bool = True,
+    selection: Selection | None = None,  # AMBIENT
 ) -> Diagnosis:
     """Diagnose a connection on the selected engine or cluster. Raises LabkitError."""
+    with Facts(selection) as facts:
+        return _diagnose(facts, source, destination, namespace, attempt=attempt)
+
+
+def _diagnose(
+    facts: Facts, source: str, destination: str | Destination, namespace: str, *, attempt: bool
+) -> Diagnosis:
     to = parse_destination(destination) if isinstance(destination, str) else destination
-    with Facts() as facts:
-        origin = find_source(facts, source, namespace)
-        result = walk(facts, origin, to)
-        state = _source_hop(facts, origin)
-        if attempt and (state is None or state.status == "ok"):
-            confirm(facts, origin, result)
+    origin = find_source(facts, source, namespace)
+    result = walk(facts, origin, to)
+    state = _source_hop(facts, origin)
+    if attempt and (state is None or state.status == "ok"):
+        confirm(facts, origin, result)
     if state is not None:
         result.hops.insert(0, state)
     return result
 
 
-def failure_of(source: str, destination: str | Destination, namespace: str = "") -> Hop | None:
+def shown_failure(facts: Facts, result: Diagnosis) -> Hop | None:
+    """Return the first failing hop of a connection, if it may be shown unasked."""
+    hop = result.failure
+    return hop if hop and facts.help.allows(Help.DIAGNOSIS, *result.texts) else None
+
+
+def failure_of(
+    source: str,
+    destination: str | Destination,
+    namespace: str = "",
+    *,
+    selection: Selection | None = None,  # AMBIENT
+) -> Hop | None:
     """Return the first failing hop, if one is known and may be shown. Nothing is sent."""
-    with contextlib.suppress(LabkitError, OSError):
-        result = diagnose(source, destination, namespace=namespace, attempt=False)
-        return None if is_withheld(result) else result.failure
+    with contextlib.suppress(LabkitError, OSError), Facts(selection) as facts:
+        return shown_failure(facts, _diagnose(facts, source, destination, namespace, attempt=False))
     return None
 
 
-def failure_at_port(container: str, port: int) -> Hop | None:
+def failure_at_port(
+    container: str,
+    port: int,
+    selection: Selection | None = None,  # AMBIENT
+) -> Hop | None:
     """Return why a container does not answer its own host at a port, as `failure_of` does."""
-    result = Diagnosis(BROWSER, Destination(container, port))
-    with contextlib.suppress(LabkitError, OSError), Facts() as facts:
+    with contextlib.suppress(LabkitError, OSError), Facts(selection) as facts:
         if target := _find_container(facts, container):
+            result = Diagnosis(BROWSER, Destination(container, port))
             addresses = facts.engines.owner(target).addresses() or ["127.0.0.1"]
             reach_container(result, facts.engines, "", target, addresses, result.destination)
-    return None if is_withheld(result) else result.failure
+            return shown_failure(facts, result)
+    return None
 
 
 def walk(facts: Facts, source: Source, to: Destination) -> Diagnosis:

@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from labkit.base.types import Json
+from labkit.client.diagnosis.findings import Subject
 from labkit.client.diagnosis.hops import Nodes, Server
 from labkit.client.diagnosis.mentions import variables_of
 from labkit.client.diagnosis.model import Observer, Outbound, Sockets
@@ -73,6 +74,17 @@ class Container:
     def title(self) -> str:
         """The name, without the ID that follows a task's name."""
         return self.name.rpartition(".")[0] if self.label(SWARM_SERVICE) else self.name
+
+    @property
+    def subject(self) -> Subject:
+        """What its findings are about: the container, or else its Pod."""
+        if pod := self.label("io.kubernetes.pod.name"):
+            return Subject("Pod", pod, self.label("io.kubernetes.pod.namespace"))
+        return Subject("container", self.title)
+
+    @property
+    def argv(self) -> list[str]:
+        return [*(self.config.get("Entrypoint") or ()), *(self.config.get("Cmd") or ())]
 
     @property
     def state(self) -> str:
@@ -154,6 +166,10 @@ class Service(NamedTuple):
     @property
     def key(self) -> str:
         return f"swarm/{self.name}"
+
+    @property
+    def subject(self) -> Subject:
+        return Subject("service", self.name)
 
     @property
     def stack(self) -> str:

@@ -63,7 +63,7 @@ ADVICE: tuple[tuple[str, str, str], ...] = (
     (r'unable to prepare context: path "(.+)" not found', "the last argument is the directory to build from, and there is no {0}: `%docker build -t NAME .`", ""),
     (
         r'container name "/?(\S+?)" is already in use',
-        "choose another --name, or remove the old one first: `%docker rm -f {0}`",
+        "choose another --name, or remove the old container, and with it its files outside volumes: `%docker rm -f {0}`",
         "",
     ),
     (

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from labkit.base.dockerapi.container_states import SHARED_OOM
 from labkit.base.types import Json
 from labkit.client.diagnosis.engine_evidence import EngineEvidence
+from labkit.client.diagnosis.findings import Subject
 
 KILLED = 137
 _JUST_NOW_S = 5.0
@@ -30,17 +31,9 @@ def describe_code(code: int) -> str:
     return f"code {code} ({signal})" if signal else f"code {code}"
 
 
-def health_check_output(container: Json) -> str:
-    """Return the result of a container's last failed health check, or ""."""
-    for check in reversed((container["State"].get("Health") or {}).get("Log") or ()):
-        if check["ExitCode"]:
-            return check["Output"].strip() or f"exit code {check['ExitCode']}"
-    return ""
-
-
-def failed_health_check(container: Json) -> str:
-    """Return the end of `health_check_output`, for use within a sentence."""
-    return health_check_output(container)[-200:]
+def is_kill_or_crash(code: int) -> bool:
+    """Return whether an exit code stands for a signal that leaves no message."""
+    return code == KILLED or code - 128 in _FAULTS
 
 
 @dataclass
@@ -56,6 +49,10 @@ class Ending:
     was_out_of_memory: bool = False
     is_shared_oom: bool = False
     """True if the memory that ran out was not that of its own limit."""
+
+    @property
+    def subject(self) -> Subject:
+        return Subject("container", self.name)
 
     def stop_timeout(self) -> str | None:
         """Explain a stop that had to kill the container."""
@@ -75,10 +72,10 @@ class Ending:
         """Explain an exit by a signal that a client asked for."""
         if self.code - 128 not in dict(self.signals):
             return None
-        request = "a stop" if self.was_stopped else "a kill"
+        verb, request = ("stopped", "a stop") if self.was_stopped else ("killed", "a kill")
         return (
-            f"{self.name} exited with {describe_code(self.code)}, because the engine was asked for "
-            f"{request}: `%docker events --since 1h --until 0s` shows when"
+            f"{self.name} was {verb} with {describe_code(self.code)}, because the engine was asked "
+            f"for {request}"
         )
 
     def out_of_memory(self) -> str | None:
@@ -125,26 +122,7 @@ def ending_of(container: Json, engine: EngineEvidence) -> Ending:
     return ending
 
 
-def _just_ended(engine: EngineEvidence, **filters: Sequence[str]) -> list[Ending]:
-    recorded = endings(engine.lifecycle_events(**filters))
-    return [ending for ending in recorded if time.time() - ending.at_s < _JUST_NOW_S]
-
-
-def explain_slow_stop(engine: EngineEvidence, **filters: Sequence[str]) -> str | None:
-    """Return which of the containers that a line has just stopped had to be killed, or None."""
-    return next(filter(None, map(Ending.stop_timeout, _just_ended(engine, **filters))), None)
-
-
-def explain_signalled_run(image: str, code: int, engine: EngineEvidence) -> str | None:
-    """Return why a `run` has just ended with a signal's code. `--rm` leaves only the events."""
-    if code != KILLED and code - 128 not in _FAULTS:
-        return None
-    matches = [ending for ending in _just_ended(engine, image=[image]) if ending.code == code]
-    if not matches:
-        return None
-    ending = max(matches, key=lambda ending: ending.at_s)
-    cause = ending.stop_timeout() or ending.requested_signal() or ending.out_of_memory()
-    return cause or (
-        f"{ending.name} exited with {describe_code(code)}; the engine sent no such signal, and "
-        "recorded no lack of memory"
-    )
+def just_ended(engine: EngineEvidence, code: int, filters: dict[str, list[str]]) -> list[Ending]:
+    """Return the matching containers' runs that have just ended with a code, the latest first."""
+    recorded = sorted(endings(engine.lifecycle_events(**filters)), key=lambda run: -run.at_s)
+    return [run for run in recorded if run.code == code and time.time() - run.at_s < _JUST_NOW_S]

@@ -13,6 +13,7 @@ from typing import IO, TYPE_CHECKING, Any, NamedTuple, cast
 from labkit.base.errors import LabkitError
 from labkit.base.polling import wait_until
 from labkit.base.types import Json
+from labkit.client.diagnosis.logs import last_lines
 
 if TYPE_CHECKING:
     from labkit.client import Client
@@ -78,24 +79,23 @@ class EngineEvidence:
     def image_config(self, image: str) -> Json:
         return self.get(f"/images/{image}/json").get("Config") or {}
 
-    def logs(self, container: str) -> str:
-        """Return as much of the end of a container's output as the rules search."""
-        return self.log_lines(container, RULE_LINES)[-RULE_CHARACTERS:]
-
-    def log_lines(self, container: str, count: int) -> str:
-        """Return the last lines of a container's stdout and stderr, in the order of the log."""
+    def log_lines(self, container: str, count: int, *, until_s: float = 0) -> str:
+        """Return the last lines of a container's stdout and stderr, or the last before a time."""
         has_tty = self.inspect(container).get("Config", {}).get("Tty")
-        path, query = f"/containers/{container}/logs", {"stdout": 1, "stderr": 1, "tail": count}
+        path = f"/containers/{container}/logs"
+        query = {"stdout": "1", "stderr": "1", "tail": str(count)}
+        if until_s:  # the engine applies `tail` first
+            query |= {"tail": "all", "until": f"{until_s:.6f}"}
         with (
             contextlib.suppress(LabkitError, OSError),
             self.client.open("GET", path, query=query, timeout_s=_TIMEOUT_S) as response,
         ):
             chunks = response.chunks() if has_tty else (data for _, data in response.frames())
-            return b"".join(chunks).decode(errors="replace")
+            return last_lines(b"".join(chunks).decode(errors="replace"), count)
         return ""
 
     def has_empty_log(self, container: str) -> bool:
-        return not self.logs(container).strip()
+        return not self.log_lines(container, RULE_LINES).strip()
 
     def lifecycle_events(self, **filters: Sequence[str]) -> list[Json]:
         """Return the retained events that start and end the matching containers."""

@@ -8,10 +8,12 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import Enum, StrEnum, auto
-from typing import Any, TypedDict, Unpack
+from typing import TYPE_CHECKING, Any, TypedDict, Unpack
 
 from labkit.base.output.sanitize import strip_ansi
-from labkit.client.diagnosis.model import Diagnosis
+
+if TYPE_CHECKING:
+    from labkit.client.diagnosis.model import Diagnosis
 
 _SECRET_WORD = r"(?:pass(?:word|wd|phrase)?|secret|token|credentials?|(?:api|[_-])key|[_-]pwd?)"  # noqa: S105
 _SECRET_NAME = re.compile(rf"(?i){_SECRET_WORD}|auth|private")
@@ -260,10 +262,14 @@ def quoted(text: str) -> str:
     return f"“{shortened(' '.join(re.sub('[“”`]', '', text).split()))}”"
 
 
+def is_secret_name(name: str) -> bool:
+    """Return whether a variable is named like one that holds a secret."""
+    return bool(_SECRET_NAME.search(name)) and not name.endswith(("_FILE", "_PATH"))
+
+
 def secret_values(variables: Mapping[str, str]) -> set[str]:
     """Return the values of the variables that are named like secrets."""
-    names = [name for name in variables if _SECRET_NAME.search(name)]
-    return {variables[name] for name in names if not name.endswith(("_FILE", "_PATH"))}
+    return {value for name, value in variables.items() if is_secret_name(name)}
 
 
 def conceal(text: str, secrets: Collection[str]) -> str:

@@ -13,7 +13,8 @@ from typing import NamedTuple
 from labkit.base.dockerapi.compose_labels import parse_dependencies
 from labkit.base.types import Json
 from labkit.client.diagnosis.docker_facts import COMPOSE_SERVICE, Container, Engines, Service
-from labkit.client.diagnosis.findings import Finding, ago, quoted, unix_time
+from labkit.client.diagnosis.docker_finding_kinds import DockerKind
+from labkit.client.diagnosis.findings import Finding, Severity, Subject, ago, quoted, unix_time
 from labkit.client.diagnosis.model import listed
 
 START_S = 60
@@ -32,9 +33,9 @@ class Difference(NamedTuple):
     is_effect: bool = False
     """True if it is worth showing beside its cause, as the number of replicas is."""
 
-    @property
-    def finding(self) -> Finding:
-        return Finding(self.text, self.command, not self.is_converging, self.is_converging)
+    def finding_on(self, subject: Subject) -> Finding:
+        severity = Severity.UNSETTLED if self.is_converging else Severity.FAULT
+        return subject.finding(severity, DockerKind.DIFFERENCE, self.text, self.command)
 
 
 def is_recent(at_s: float, allowance_s: float = 0) -> bool:

@@ -9,16 +9,17 @@ import os
 import posixpath
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
-from difflib import get_close_matches
-from pathlib import PurePosixPath
+from dataclasses import dataclass, replace
+from pathlib import Path, PurePosixPath
 from shlex import quote
 from typing import NamedTuple
 
 from labkit.client.diagnosis.docker_facts import Container
-from labkit.client.diagnosis.file_facts import READ, SEARCH, WRITE, Files, Mount, User
-from labkit.client.diagnosis.findings import Finding, ago, doubt, note
+from labkit.client.diagnosis.docker_finding_kinds import DockerKind
+from labkit.client.diagnosis.file_facts import READ, SEARCH, WRITE, FileMetadata, Files, Mount, User
+from labkit.client.diagnosis.findings import Finding, Severity, Subject, ago
 from labkit.client.diagnosis.model import listed
+from labkit.client.diagnosis.patterns import closest
 
 _PATHS_MAX = 6
 _ERROR = re.compile(
@@ -89,6 +90,24 @@ def _name_beside(error: re.Match[str]) -> tuple[str, bool]:
     return "" if may_be_tail else name[2], False
 
 
+def _created_source(source: str) -> str:
+    """Return why the source of a bind mount is an empty directory, and what may be meant."""
+    parent, name = posixpath.split(source)
+    similar = closest(name, os.listdir(parent)) if os.access(f"{parent}/.", os.R_OK) else None
+    guess = f": did you mean {similar}?" if similar else ""
+    return f"A bind mount creates a missing source as an empty directory{guess}"
+
+
+def explain_created_source(source: str) -> str | None:
+    """Explain a bind mount's source that is named like a file, from this machine's files alone."""
+    path = Path(source)
+    if "/" not in source or path.suffix in ("", ".d") or not os.access(path, os.R_OK):
+        return None
+    if not path.is_dir() or any(path.iterdir()):
+        return None
+    return f"{path.name} is a directory, not a file: remove it. {_created_source(source)}"
+
+
 def _content_directories(container: Container) -> list[str]:
     """Return the directories in which an image usually has what it runs or serves."""
     argv = [container.details["Path"], *container.details["Args"]]
@@ -112,6 +131,10 @@ class Filesystem:
     shell: str
     is_pod: bool = False
 
+    @property
+    def _subject(self) -> Subject:
+        return self.container.subject
+
     def _list(self, path: str, flags: str = "-lan") -> str:
         return f"{self.shell} ls {flags} {quote(path)}" if self.container.is_live else self.inspect
 
@@ -130,14 +153,17 @@ class Filesystem:
                     yield self._directory(mount)
             elif error.kind == "index" and entry and "index.html" not in entry.names:
                 text = f"{self.name} has no index file to serve: {self._contents(error.path)}"
-                yield Finding(text, self._list(error.path), is_failing)
+                severity = Severity.FAULT if is_failing else Severity.NOTE
+                yield self._subject.finding(
+                    severity, DockerKind.MISSING_FILE, text, self._list(error.path)
+                )
             elif entry is None and mount and self.files.image[error.path]:
                 yield self._hidden(error.path, mount)
             elif entry is None and error.kind == "missing" and is_failing:
                 parent = self.files.nearest(error.path)
                 if mount or self.container.is_live:
                     text = f"{self.name} has no {error.path}: {self._contents(parent)}"
-                    yield Finding(text, self._list(parent))
+                    yield self._subject.fault(DockerKind.MISSING_FILE, text, self._list(parent))
 
     def missing(self, errors: Sequence[PathError]) -> Iterator[Finding]:
         """Yield what a stopped container has instead of a file that its log misses."""
@@ -146,7 +172,7 @@ class Filesystem:
             is_missing = error.kind == "missing" and self.files.nearest(error.path) == parent
             if is_missing and self.files.entries.get(parent) and not self.files.mount_at(parent):
                 text = f"{self.name} has no {error.path}: {self._contents(parent)}"
-                yield note(text, self.inspect)
+                yield self._subject.note(DockerKind.MISSING_FILE, text, self.inspect)
                 return
 
     def _contents(self, directory: str) -> str:
@@ -161,16 +187,13 @@ class Filesystem:
         entry = self.files.entries.get(mount.target)
         if mount.kind != "bind" or entry is None or entry.names:
             return ""
-        parent, name = posixpath.split(mount.source)
-        others = set(os.listdir(parent)) - {name} if os.access(f"{parent}/.", os.R_OK) else ()
-        similar = [f": did you mean {other}?" for other in get_close_matches(name, others, 1, 0.75)]
-        return f". A bind mount creates a missing source as an empty directory{''.join(similar)}"
+        return f". {_created_source(mount.source)}"
 
     def _directory(self, mount: Mount) -> Finding:
         text = f"in {self.name}, {mount} is a directory, not a file{self._why_empty(mount)}"
         if self.is_pod:
             text += ": a single file needs a `subPath` that names an existing key or file"
-        return Finding(text, self.inspect)
+        return self._subject.fault(DockerKind.DIRECTORY_FOR_FILE, text, self.inspect)
 
     def _hidden(self, path: str, mount: Mount) -> Finding:
         remedy = "mount only what you edit, or keep that path in a volume of its own"
@@ -179,17 +202,19 @@ class Filesystem:
         elif mount.kind == "volume":
             remedy = "a volume is filled from the image only while it is empty"
         text = f"the image has {path}, but {self.name} does not, because {mount} hides it: {remedy}"
-        return Finding(text, self.inspect)
+        return self._subject.fault(DockerKind.HIDDEN_BY_MOUNT, text, self.inspect)
 
     def _read_only(self, path: str, mount: Mount | None) -> Iterator[Finding]:
         lead = f"{self.name} cannot write {path}"
         if mount and not mount.is_writable:
-            yield Finding(f"{lead}: {mount} is read-only", self.inspect)
+            yield self._subject.fault(
+                DockerKind.READ_ONLY, f"{lead}: {mount} is read-only", self.inspect
+            )
         elif mount is None and self.container.details["HostConfig"].get("ReadonlyRootfs"):
             setting = "readOnlyRootFilesystem" if self.is_pod else "--read-only"
             volume = "an emptyDir or a claim" if self.is_pod else "a tmpfs or a volume"
             text = f"its root file system is read-only (`{setting}`). Mount {volume} there"
-            yield Finding(f"{lead}: {text}", self.inspect)
+            yield self._subject.fault(DockerKind.READ_ONLY, f"{lead}: {text}", self.inspect)
 
     def _denied(self, error: PathError) -> Iterator[Finding]:
         path = self.files.nearest(error.path)
@@ -207,7 +232,9 @@ class Filesystem:
             for user in self.files.users:
                 if entry and not user.may(access, entry):
                     text = f"{error.path} was denied: {self._refusal(user, verb, checked_path)}"
-                    yield Finding(text, self._list(checked_path, "-ldn"))
+                    yield self._subject.fault(
+                        DockerKind.ACCESS_DENIED, text, self._list(checked_path, "-ldn")
+                    )
                     return
 
     def _refusal(self, user: User, verb: str, path: str) -> str:
@@ -216,7 +243,9 @@ class Filesystem:
         if mount and self.is_pod:
             remedy = f"on {mount}: change its owner or mode, or the Pod’s `securityContext`"
         elif mount:
-            remedy = f"on {mount}: change its owner or mode, or run as its owner"
+            entry = self.files.entries[path]
+            remedy = f"on {mount}: give that user access to it"
+            remedy += ", or run as its owner" if entry and entry.uid else ""
         who = f"user {user.uid}" if user.uid else "root without CAP_DAC_OVERRIDE"
         return (
             f"a process of {self.name} runs as {who}, who may not {verb} {path} "
@@ -227,13 +256,15 @@ class Filesystem:
         """Yield the changes of mounted files that have not reached the container or its program."""
         for mount in self.files.mounts:
             if mount.is_replaced and self.is_pod:
-                yield Finding(
+                yield self._subject.fault(
+                    DockerKind.REPLACED_MOUNT_SOURCE,
                     f"{self.name} still has the old {mount.target}: {mount.source} has changed, "
                     "and the mount of a single file (`subPath`) gets no updates. Replace the Pod",
                     self.inspect,
                 )
             elif mount.is_replaced:
-                yield Finding(
+                yield self._subject.fault(
+                    DockerKind.REPLACED_MOUNT_SOURCE,
                     f"{self.name} still sees the old {mount.target}: {mount.source} was replaced, "
                     "as many editors and `sed -i` do, and a bind mount keeps the old inode. "
                     "Restart the container, or mount the directory around it",
@@ -264,12 +295,13 @@ class Filesystem:
         condition = (
             "Unless it reloads by itself" if is_certain else "If it reads that only at its start"
         )
-        return Finding(
+        return self._subject.finding(
+            Severity.FAULT if is_certain else Severity.NOTE,
+            DockerKind.NOT_RELOADED,
             f"{path} changed {ago(changed_s)}, and {self.name} has the new file, but "
             f"{readers[0]['program']} has been running since before that. {condition}, it still "
             "uses the old version: restart or reload it",
             f"{self.shell} ps -o pid,etime,args",
-            is_certain,
         )
 
     def _duplicates(self, mount: Mount, names: Sequence[str]) -> Iterator[Finding]:
@@ -282,7 +314,8 @@ class Filesystem:
                 if is_in_image and not self.files.mount_at(posixpath.join(directory, name)):
                     shared.append(name)
             if shared:
-                yield note(
+                yield self._subject.note(
+                    DockerKind.UNUSED_FILE,
                     f"{self.name} has {listed(shared)} twice: in {mount}, and from the image in "
                     f"{directory}. If the program reads the image’s, correct the mount’s target",
                     self.inspect,
@@ -291,7 +324,8 @@ class Filesystem:
         sites, default = self.files.entries.get(_NGINX_SITES), f"{_NGINX_SITES}/default.conf"
         has_default = sites and "default.conf" in sites.names and not self.files.mount_at(default)
         if has_default and posixpath.dirname(mount.target) == _NGINX_SITES:
-            yield note(
+            yield self._subject.note(
+                DockerKind.UNUSED_FILE,
                 f"beside {mount.target}, {self.name} still has the image’s default.conf, which may "
                 "get the requests instead: mount your file over that one",
                 self._list(_NGINX_SITES),
@@ -301,13 +335,15 @@ class Filesystem:
         """Yield the files that were mounted or copied to where nginx does not look."""
         command = f"{self.shell} nginx -T"
         if sites := self.files.unread_sites:
-            yield doubt(
+            yield self._subject.doubt(
+                DockerKind.UNUSED_FILE,
                 f"{self.name} has a `server` block in {listed(sites)}, but no `include` of nginx’s "
                 f"configuration leads there. The official image reads {_NGINX_SITES}/*.conf",
                 command,
             )
         elif pages := self.files.unserved_pages:
-            yield note(
+            yield self._subject.note(
+                DockerKind.UNUSED_FILE,
                 f"{self.name} has {listed(pages)}, but no `root` of nginx’s configuration names "
                 f"that directory. The official image serves {_DOCUMENT_ROOTS[0]}",
                 command,
@@ -316,38 +352,58 @@ class Filesystem:
     def oddities(self, *, is_detailed: bool) -> Iterator[Finding]:
         """Yield what is remarkable about the mounts, although no error names it."""
         for mount in self.files.mounts:
-            entry, built = self.files.entries.get(mount.target), self.files.image.get(mount.target)
-            if entry is None:
-                continue
-            yield from self._duplicates(mount, entry.names or [posixpath.basename(mount.target)])
-            hidden = sorted(set(built.names) - set(entry.names)) if built else []
-            covered = hidden or (built.names if built else ())
-            is_empty = entry.is_directory and not entry.names
-            has_suffix = re.search(r"\w\.[a-z]{2,10}$", mount.target)
-            # Compose passes an anonymous volume on to the next container by its random name.
-            is_chosen = not (mount.is_anonymous or re.fullmatch(r"[0-9a-f]{64}", mount.source))
-            if has_suffix and entry.is_directory and (is_empty or self.is_pod):
-                yield self._directory(mount)._replace(is_fault=False, is_doubt=True)
-            elif mount.kind == "volume" and os.path.exists(mount.source):
-                yield note(
-                    f"{self.name} has {mount}, not the {mount.source} of the current directory: "
-                    "the source of a bind mount begins with ./ or /",
-                    self.inspect,
+            if entry := self.files.entries.get(mount.target):
+                yield from self._duplicates(
+                    mount, entry.names or [posixpath.basename(mount.target)]
                 )
-            elif is_empty and (hidden or (is_detailed and is_chosen)) and mount.kind != "tmpfs":
-                hides = f", and hides the image’s {listed(hidden)}" if hidden else ""
-                text = f"in {self.name}, {mount} is empty{hides}{self._why_empty(mount)}"
-                yield note(text, self.inspect)
-            elif is_detailed and covered and mount.kind != "volume":
-                text = f"in {self.name}, {mount} hides the image’s {listed(covered)}"
-                yield note(text, self.inspect)
-            users, command = self.files.users, self._list(mount.target, "-ldn")
-            is_unwritable = users and not any(user.may(WRITE, entry) for user in users)
-            if users and not users[-1].may(READ, entry):
-                yield note(self._refusal(users[-1], "read", mount.target), command)
-            elif is_unwritable and mount.is_writable and (is_detailed or is_empty):
-                text = f"{self.name} runs as user {users[-1].uid}, who may read but not write to"
-                yield note(f"{text} {mount} ({entry})", command)
+                yield from self._odd_source(mount, entry) or self._covering(
+                    mount, entry, is_detailed
+                )
+                yield from self._odd_access(mount, entry, is_detailed)
+
+    def _odd_source(self, mount: Mount, entry: FileMetadata) -> list[Finding]:
+        """Return a directory where a file may be meant, or a volume where a directory may be."""
+        has_suffix = re.search(r"\w\.[a-z]{2,10}$", mount.target)
+        if has_suffix and entry.is_directory and (not entry.names or self.is_pod):
+            return [replace(self._directory(mount), severity=Severity.DOUBT)]
+        if mount.kind == "volume" and os.path.exists(mount.source):
+            text = (
+                f"{self.name} has {mount}, not the {mount.source} of the current directory: "
+                "the source of a bind mount begins with ./ or /"
+            )
+            return [self._subject.note(DockerKind.VOLUME_FOR_DIRECTORY, text, self.inspect)]
+        return []
+
+    def _covering(self, mount: Mount, entry: FileMetadata, is_detailed: bool) -> Iterator[Finding]:
+        """Yield a mount that is empty, or that lies over files of the image."""
+        built = self.files.image.get(mount.target)
+        covered = built.names if built else ()
+        hidden = sorted(set(covered) - set(entry.names))
+        # Compose passes an anonymous volume on to the next container by its random name.
+        is_chosen = not (mount.is_anonymous or re.fullmatch(r"[0-9a-f]{64}", mount.source))
+        is_empty = entry.is_directory and not entry.names and mount.kind != "tmpfs"
+        if is_empty and (hidden or (is_detailed and is_chosen)):
+            hides = f", and hides the image’s {listed(hidden)}" if hidden else ""
+            text = f"in {self.name}, {mount} is empty{hides}{self._why_empty(mount)}"
+            yield self._subject.note(DockerKind.EMPTY_MOUNT, text, self.inspect)
+        elif is_detailed and covered and mount.kind != "volume":
+            text = f"in {self.name}, {mount} hides the image’s {listed(hidden or covered)}"
+            yield self._subject.note(DockerKind.HIDDEN_BY_MOUNT, text, self.inspect)
+
+    def _odd_access(
+        self, mount: Mount, entry: FileMetadata, is_detailed: bool
+    ) -> Iterator[Finding]:
+        users, command = self.files.users, self._list(mount.target, "-ldn")
+        if not users:
+            return
+        is_empty = entry.is_directory and not entry.names
+        is_unwritable = mount.is_writable and not any(user.may(WRITE, entry) for user in users)
+        if not users[-1].may(READ, entry):
+            text = self._refusal(users[-1], "read", mount.target)
+            yield self._subject.note(DockerKind.ACCESS_DENIED, text, command)
+        elif is_unwritable and (is_detailed or is_empty):
+            text = f"{self.name} runs as user {users[-1].uid}, who may read but not write to"
+            yield self._subject.note(DockerKind.ACCESS_DENIED, f"{text} {mount} ({entry})", command)
 
 
 def container_filesystem(container: Container, files: Files) -> Filesystem:

@@ -46,7 +46,7 @@ _OUTPUT = (
     (r"ModuleNotFoundError: No module named '(\w+)", "Python finds no module {0}: if that is its name, a library needs `RUN pip install` in the Dockerfile’s last stage, and a file of yours needs COPY"),
     (r"Cannot find (?:module|package) '([\w@][^']*)'", "Node.js finds no package {0}: list it in package.json and `RUN npm install`"),
     (r"`npm ci` command can only install", "`npm ci` needs package-lock.json: copy it too, or use `npm install`"),
-    (r"""(?:<frozen os>|/os\.py)", line \d+, in __getitem__\s(?:.*\n){0,2}.*KeyError: '(\w+)'""", "the variable {0} is not set in the container, which inherits neither your variables nor a build’s ARG: set it with `-e`, `ENV` or in the YAML file"),
+    (r"""(?:<frozen os>|/os\.py)", line \d+, in __getitem__\s(?:.*\n){0,2}.*KeyError: '(\w+)'""", "the variable {0} is not set in the container, which inherits neither your variables nor a build’s ARG: set it with `-e` or in the YAML file, or with `ENV` if it is no secret"),
     (r"EOFError: EOF when reading a line", "the program reads input, and the container has none: run it with `-it`"),
     (r"[Dd]atabase is uninitialized[\s\S]*?((?:POSTGRES|MYSQL_ROOT|MARIADB_ROOT)_PASSWORD)", "the database does not start without a password: create the container again with the variable {0}"),
     (r"mkdir: can(?:not|'t) create directory .(\S+).: No such file", "a parent of {0} does not exist: `mkdir -p {0}` creates it too"),
@@ -273,16 +273,18 @@ def _permission(process: Process) -> str | None:
         process.output,
     ):
         return None
-    how = "in a Dockerfile, before USER" if process.has_dockerfile else "`--user root`"
-    advice = (
-        f"the command runs as user {user}. If that is why it was refused, do it as root ({how})"
-    )
-    if re.search(r"RTNETLINK|SIOC[A-Z]+|iptables", process.output):
-        return f"{advice}. To change the network, even root needs `--cap-add NET_ADMIN`"
+    lead = f"the command runs as user {user}. If that is why it was refused"
     # A file's owner and mode give EACCES. EPERM and sockets are a matter of capabilities.
     denials = re.findall(r"(?m)^.*[Pp]ermission denied.*", process.output)
     if any(
         "/" in line or not re.search(r"\b(socket|bind|listen|root)\b", line) for line in denials
     ):
-        return f"{advice}, or first give that user the directory with `chown`"
+        advice = f"{lead}, use a directory of that user’s, or give it this one with `chown`"
+        return f"{advice}. Packages are installed before USER" if process.has_dockerfile else advice
+    if any(re.search(r"\b(bind|listen)\b", line) for line in denials):
+        return f"{lead}, let it listen on a port above 1023, which needs no privilege"
+    how = "in a Dockerfile, before USER" if process.has_dockerfile else "`--user root`"
+    advice = f"{lead}, run only that command as root ({how})"
+    if re.search(r"RTNETLINK|SIOC[A-Z]+|iptables", process.output):
+        return f"{advice}. To change the network, even root needs `--cap-add NET_ADMIN`"
     return advice

@@ -1,10 +1,11 @@
 """The rules that explain a learner's mistake, for every command line.
 
-A rule applies only if the typed line, the output or the state of the engine or cluster shows what
-went wrong. An unknown mistake gets no advice. Rules only read, and never change a command's output.
+A rule here applies only if the typed line or its output shows what went wrong. For the state of a
+named object, advice renders the findings of `explain`. An unknown mistake gets no advice. Rules only
+read, and never change a command's output.
 
-During an exercise's incident, each entry point runs only the rules that it lists as being about the
-typed line. Any other rule, and so any new one, is withheld: see `client/diagnosis/practice.py`.
+During an incident, each entry point runs only the rules that it lists as being about the typed
+line. Any other rule, and so any new one, is withheld: see `records/help_policy.py`.
 """
 
 from labkit.commands.explain import NO_EVIDENCE as NO_EVIDENCE

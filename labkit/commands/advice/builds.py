@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import posixpath
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import chain, islice
@@ -14,14 +14,25 @@ from shlex import quote
 
 from labkit.base.errors import LabkitError
 from labkit.base.files.text_files import decode
+from labkit.client.diagnosis.cache_mounts import (
+    STAGE_START,
+    explain_cache_mount,
+    explain_cached_paths,
+    step_mounts,
+)
+from labkit.client.diagnosis.collect import Facts
+from labkit.client.diagnosis.engine_evidence import EngineEvidence
+from labkit.client.diagnosis.findings import is_secret_name
+from labkit.client.diagnosis.mounts import path_errors
 from labkit.client.diagnosis.packages import explain_offline_package
+from labkit.client.diagnosis.patterns import closest
 from labkit.client.diagnosis.processes import Process, explain_failure, missing_program
-from labkit.commands.advice.typed_line import TypedLine, closest
+from labkit.commands.advice.typed_line import TypedLine
 
 _FILES_MAX = 5000
 _STEPS_MAX = 100
 _BYTES_MAX = 1 << 16
-_STAGE_START = re.compile(r"(?mi)^(?= *FROM )")
+_SECRET_FILE = re.compile(r"\.(env|npmrc|netrc|pypirc|pem|key)$|^id_(rsa|ecdsa|ed25519)$")
 _MISSING_FILE = re.compile(
     r"No such file or directory: '(.+?)'|ENOENT: .*open '(.+?)'"
     r"|(?:'([^'\n]+)'|(?<!\S)([\w./-]+)): (?:\[Errno 2\] )?No such file(?! or directory: ')"
@@ -33,9 +44,11 @@ class Build:
     """A failed build. `dockerfile` is "" and `context` is None if they are not known."""
 
     output: str
+    engine: EngineEvidence
     dockerfile: str = ""
     context: Path | None = None
-    offline_managers: Callable[[], Sequence[str]] = tuple
+    secrets: Sequence[str] | None = None
+    """The values of `--secret`, or None if Compose has started the build."""
 
     @cached_property
     def step(self) -> str:
@@ -52,7 +65,7 @@ class Build:
     @cached_property
     def earlier(self) -> str:
         """Those of them that belong to the failed step's stage."""
-        return _STAGE_START.split(self.preceding)[-1]
+        return STAGE_START.split(self.preceding)[-1]
 
     @cached_property
     def step_output(self) -> str:
@@ -67,19 +80,23 @@ class Build:
         paths = chain.from_iterable(map(self.context.glob, ("*", "*/*", "*/*/*")))
         return [str(path.relative_to(self.context)) for path in islice(paths, _FILES_MAX)]
 
+    def offline_managers(self) -> list[str]:
+        with Facts(self.engine.client.selection, self.engine.client) as facts:
+            return facts.offline_managers()
+
     def setting(self, keyword: str) -> str:
         """Return the argument of the last such instruction before the failed step, or ""."""
         return "".join(re.findall(rf"(?mi)^ *{keyword} +(\S+)", self.earlier)[-1:])
 
 
-def read_build(line: TypedLine, output: str, stdin: str) -> Build:
+def read_build(line: TypedLine, output: str, stdin: str, engine: EngineEvidence) -> Build:
     """Return the build of a `docker build` line that has one operand."""
-    if line.operands[0] == "-":
-        return Build(output, stdin)
-    context = Path(line.operands[0])
-    if line.flags["file"] == "-":
-        return Build(output, stdin, context)
-    return Build(output, read_start(Path(line.flags["file"] or context / "Dockerfile")), context)
+    build = Build(output, engine, stdin, secrets=line.flags["secret"])
+    if line.operands[0] != "-":
+        build.context = Path(line.operands[0])
+        if line.flags["file"] != "-":
+            build.dockerfile = read_start(Path(line.flags["file"] or build.context / "Dockerfile"))
+    return build
 
 
 def read_start(path: Path) -> str:
@@ -93,7 +110,8 @@ def read_start(path: Path) -> str:
 
 def explain_build(build: Build) -> str | None:
     """Return the cause of a failed build, or None."""
-    for rule in (_continuation, _global_argument, _stage, _copy_source, _packages, _file_of_run):
+    rules = _continuation, _global_argument, _stage, _copy_source, _packages
+    for rule in (*rules, _secret_mount, _cache_mount, _file_of_run):
         if advice := rule(build):
             return advice
     if not build.step.upper().startswith("RUN") or "/" in missing_program(build.step_output)[:2]:
@@ -169,6 +187,9 @@ def _copy_source(build: Build) -> str | None:
 
 def _missing_in_stage(build: Build, name: str, *, is_absolute: bool) -> str:
     advice = f"that stage has no /{name}"
+    for stage in STAGE_START.split(build.preceding)[:-1]:
+        if cause := explain_cached_paths(stage, [f"/{name}"]):
+            return f"{advice}: {cause}"
     if re.search(rf'(?mi)^ *RUN +\[.*">>?", *"/?{re.escape(name)}"', build.preceding):
         return (
             f"{advice}: no shell runs a RUN in brackets, so `>` was an argument and wrote no file"
@@ -184,7 +205,7 @@ def _global_argument(build: Build) -> str | None:
 
 def _undeclared_argument(preceding: str, step: str) -> str | None:
     """Explain a step's use of an ARG that is declared only before the first FROM."""
-    header, *stages = _STAGE_START.split(preceding)
+    header, *stages = STAGE_START.split(preceding)
     if not stages or re.match(r"(?i)\s*(FROM|CMD|ENTRYPOINT|HEALTHCHECK|#)", step):
         return None
     for name in re.findall(r"(?mi)^ *ARG +(\w+)", header):
@@ -225,6 +246,56 @@ def _packages(build: Build) -> str | None:
     )
 
 
+def _secret_mount(build: Build) -> str | None:
+    """Explain a secret that a RUN does not get, or may not read."""
+    mounts = {}
+    for mount in step_mounts(build.step, "secret"):
+        name = mount.get("id") or posixpath.basename(mount["target"]) or mount.get("env", "")
+        mounts[mount["target"] or f"/run/secrets/{name}"] = name, mount
+    for error in path_errors(build.step_output, build.setting("WORKDIR")):
+        name, mount = mounts.get(error.path, ("", {}))
+        if error.kind == "denied" and mount:
+            return _secret_owner(build.setting("USER").partition(":")[0])
+        if error.kind == "missing" and mount and "env" not in mount:
+            return _pass_secret(build, name)
+        if error.kind == "missing" and error.path.startswith("/run/secrets/"):
+            option = f"--mount=type=secret,id={posixpath.basename(error.path)}"
+            return f"a secret is a file only in the RUN that mounts it: `RUN {option} …`"
+    if build.secrets is not None:
+        passed = re.findall(r"(?:^|,)id=([^,]+)", ",".join(build.secrets))
+        for name, _ in mounts.values():
+            if name not in passed:
+                return _pass_secret(build, name)
+    return None
+
+
+def _pass_secret(build: Build, name: str) -> str:
+    lead = f"the step mounts the secret {name}, which the build did not get"
+    if build.secrets is None:
+        return f"{lead}: list it in `secrets:` under `build:`"
+    return f"{lead}: add `--secret {quote(f'id={name},src=FILE')}`"
+
+
+def _secret_owner(user: str) -> str:
+    lead = "only its owner may read a mounted secret, and that is root unless the mount says so"
+    if user.isdecimal():
+        return f"{lead}: add `,uid={user}` to `--mount`"
+    return f"{lead}: add `,uid=` with the number of the step’s user to `--mount`"
+
+
+def _cache_mount(build: Build) -> str | None:
+    stage = f"{build.earlier}\n{build.step}"
+    return explain_cache_mount(stage, build.step_output, build.setting("WORKDIR"))
+
+
+def _is_secret(build: Build, name: str) -> bool:
+    """Return whether a file of the context is passed as a secret, or is named like one."""
+    sources = re.findall(r"(?:src|source)=([^,]+)", ",".join(build.secrets or ()))
+    is_data = Path(name).suffix in ("", ".txt", ".json")
+    is_named_so = _SECRET_FILE.search(name) or (is_data and is_secret_name(name))
+    return bool(is_named_so) or name in map(posixpath.basename, sources)
+
+
 def _file_of_run(build: Build) -> str | None:
     """Explain a file that a RUN does not find."""
     if not build.earlier or re.search(r"mkdir: |env: |(?:not|'t) create", build.step_output):
@@ -238,7 +309,7 @@ def _file_of_run(build: Build) -> str | None:
     copies = re.findall(r"(?mi)^ *(?:COPY|ADD) +(?:--\S+ +)*(.+) +(\S+) *$", build.earlier)
     targets = [target for sources, target in copies if _may_copy(sources, name)]
     if name in build.files and not targets:
-        return f"RUN sees only the image, and {name} is not in it yet: COPY it before this line"
+        return _bring_file(build, name)
     changed = re.findall(r"(?mi)^ *RUN (?:.*&& *)?cd +(\S+) *$", build.earlier)
     if changed:
         return f"`cd` lasts only for its own RUN: `WORKDIR {changed[-1]}` lasts"
@@ -260,6 +331,16 @@ def _file_of_run(build: Build) -> str | None:
             f"found”: install bash, or write `#!/bin/sh` or `RUN sh {quote(path)}`"
         )
     return None
+
+
+def _bring_file(build: Build, name: str) -> str:
+    lead = f"RUN sees only the image, and {name} is not in it yet"
+    if not _is_secret(build, name):
+        return f"{lead}: COPY it before this line"
+    return (
+        f"{lead}. A secret must stay out of the image: pass it with `--secret id=ID,src=FILE`, "
+        "and write `RUN --mount=type=secret,id=ID,target=PATH …`"
+    )
 
 
 def _may_copy(sources: str, name: str) -> bool:

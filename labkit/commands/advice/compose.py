@@ -7,15 +7,16 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
-from labkit.client.diagnosis.endings import explain_slow_stop, failed_health_check
 from labkit.client.diagnosis.engine_evidence import EngineEvidence
 from labkit.client.diagnosis.patterns import first_match
 from labkit.commands.advice.builds import Build, explain_build
-from labkit.commands.advice.containers import (
+from labkit.commands.advice.state import (
     explain_exit,
+    explain_health,
     explain_log,
     explain_outdated,
     explain_output,
+    explain_slow_stop,
     watch_start,
 )
 from labkit.commands.advice.typed_line import TypedLine, read_line
@@ -60,7 +61,7 @@ def advise_on_compose(argv: Sequence[str], error: str, engine: EngineEvidence) -
     if advice := advise_on_compose_line(argv, error) or first_match(_MESSAGES, error):
         return advice
     if "failed to solve" in error:
-        return explain_build(Build(error))
+        return explain_build(Build(error, engine))
     for name in _containers(line, engine):
         container = engine.inspect(name)
         if line.verb in ("exec", "run") and "is not running" not in error:
@@ -69,8 +70,8 @@ def advise_on_compose(argv: Sequence[str], error: str, engine: EngineEvidence) -
         is_concerned = re.search(r"is not running|OCI runtime|exited", error)
         if is_concerned and (advice := explain_exit(container, engine)):
             return advice
-        if f"{name} is unhealthy" in error and (reason := failed_health_check(container)):
-            return f"the health check runs inside {name}, and fails there with: {reason}"
+        if f"{name} is unhealthy" in error and (advice := explain_health(container, engine)):
+            return advice
     return None
 
 

@@ -12,10 +12,10 @@ from shlex import join, quote
 from typing import TYPE_CHECKING
 
 from labkit.base.output.sanitize import strip_ansi
-from labkit.client.diagnosis.endings import explain_signalled_run, explain_slow_stop
+from labkit.base.types import Json
 from labkit.client.diagnosis.engine_evidence import EngineEvidence
-from labkit.client.diagnosis.patterns import first_match
-from labkit.client.diagnosis.practice import is_advice_paused, is_in_incident
+from labkit.client.diagnosis.mounts import explain_created_source
+from labkit.client.diagnosis.patterns import closest, first_match
 from labkit.client.diagnosis.processes import Process, explain_failure, missing_program
 from labkit.commands.advice.builds import explain_build, read_build, remark_on_dockerfile
 from labkit.commands.advice.compose import (
@@ -23,19 +23,20 @@ from labkit.commands.advice.compose import (
     advise_on_compose_line,
     remark_on_compose,
 )
-from labkit.commands.advice.containers import (
-    describe_exit,
-    early_success,
-    explain_created_source,
+from labkit.commands.advice.remarks import remark
+from labkit.commands.advice.state import (
+    container_at,
     explain_exit,
     explain_log,
+    explain_not_running,
     explain_outdated,
     explain_output,
     explain_recent_exit,
-    planned_container,
+    explain_signalled_run,
+    explain_slow_stop,
+    explain_stale_image,
     watch_start,
 )
-from labkit.commands.advice.remarks import remark
 from labkit.commands.advice.swarm import (
     advise_on_swarm,
     explain_ignored_env_file,
@@ -46,7 +47,6 @@ from labkit.commands.advice.swarm import (
 from labkit.commands.advice.typed_line import (
     TypedLine,
     advise_on_syntax,
-    closest,
     explain_missing_file,
     read_line,
 )
@@ -54,8 +54,9 @@ from labkit.commands.compose.labels import SERVICE
 from labkit.commands.docker import COMMANDS
 from labkit.commands.docker.connection import config_override, select_client
 from labkit.commands.explain import RuleGuard
-from labkit.commands.explain.stale_images import explain_stale_image
+from labkit.commands.explain.exits import early_success
 from labkit.commands.grammar.flags import FlagError, parse_flags
+from labkit.records.help_policy import Help
 
 if TYPE_CHECKING:
     from labkit.client import Client
@@ -99,6 +100,8 @@ _PROGRAMS = (
     "/bin/bash",
 )
 _EXEC = "container exec"
+_STARTS = ("container start", "container restart")
+_Rule = Callable[[TypedLine, str, EngineEvidence], str | None]
 _NAMES_SERVICE = ("service ps", "service logs", "service inspect", "service scale", "service rm")
 _BUILD_PATHS = re.compile(r"(^| )build$")
 
@@ -106,7 +109,7 @@ _BUILD_PATHS = re.compile(r"(^| )build$")
 _SHOWS_TASKS = re.compile(r"service (create|update|scale|ps|ls|logs)|stack (ps|services)")
 # Patterns for a command and the flag that it refused, which another command has.
 _OTHER_FLAGS = (
-    (r"container (?:start|restart|update|exec) (-[pve]|--publish\S*|--volume|--env|--network)$", "{0} is an option of `run`, which creates a container: remove this one and run it again"),
+    (r"container (?:start|restart|update|exec) (-[pve]|--publish\S*|--volume|--env|--network)$", "{0} is an option of `run`, which creates a container: run a new one. Removing this one deletes its files outside volumes"),
     (r"container start -d", "`start` runs in the background without -d"),
     (r"container start -t", "a container keeps the -t of its `run`; `start -ai` attaches to it"),
     (r"container (stop|rm|kill) (?:-a|--all)$", "list the containers for the command: `%docker {0} $(docker ps -aq)`"),
@@ -115,12 +118,12 @@ _OTHER_FLAGS = (
     (r"container run --image$", "the image is no option: it is the first word after the options"),
     (r"container run (--replicas|--secret)$", "{0} belongs to `%docker service create`"),
     (r"image build (?:--name|-n)$", "`-t NAME` names an image"),
-    (r"image build (?:--env|-e)$", "a build gets values with `--build-arg`, for an ARG of its Dockerfile"),
+    (r"image build (?:--env|-e)$", "a build gets values with `--build-arg`, for an ARG of its Dockerfile; the image’s history keeps them, so a password needs `--secret`"),
     (r"service create (?:-v|--volume)$", "a service has only the long form: `--mount type=volume,src=NAME,dst=/path`"),
-    (r"service \w+ --restart$", "a service restarts its tasks by default; `--restart-condition` changes that"),
+    (r"service (?:create|update) --restart$", "a service restarts its tasks by default; `--restart-condition` changes that"),
     (r"service update -p$", "an update adds or removes: `--publish-add`, `--publish-rm`"),
     (r"service update -e$", "an update adds or removes: `--env-add`, `--env-rm`"),
-    (r"(?:service|node) update --(publish|env|mount|network|secret|config|label|constraint)$", "an update adds or removes: `--{0}-add`, `--{0}-rm`"),
+    (r"service update --(publish|env|mount|network|secret|config|constraint)$|(?:service|node) update --(label)$", "an update adds or removes: `--{0}-add`, `--{0}-rm`"),
     (r"service scale --replicas", "write `%docker service scale NAME=NUMBER`"),
     (r"stack deploy (?:-f|--file)$", "a stack’s file is given with `-c`"),
 )  # fmt: skip
@@ -147,50 +150,52 @@ def advise_on_docker(
     code: int = 1,
 ) -> str | None:
     """Return advice for the line `text`, which expanded to `argv` and printed `error`."""
-    if is_advice_paused():
-        return None
     line, engine = read_line(COMMANDS, text, argv), _evidence(argv, connect)
     error = _plain(error)
     with RuleGuard(), contextlib.suppress(FlagError):
+        policy = connect().selection.help
+        if not policy.allows(Help.GENERAL):
+            return None
         if advice := _other_flag(line, error) or advise_on_syntax(line, error, _SYNONYMS):
             return advice
-        if is_in_incident():
+        if not policy.allows(Help.DIAGNOSIS):
             return _typing_mistake(line, error, engine)
-        if _is_compose(line):
-            return advise_on_compose(line.args[1:], error, engine) or _other_tag(
-                line, error, engine
-            )
-        if line.verb == "image build" and len(line.operands) == 1:
-            advice = explain_build(read_build(line, error, stdin))
-        if line.verb == "container run" and line.operands:
-            advice = explain_signalled_run(line.operands[0], code, engine)
-        for rule in (
-            *(
-                _operand_count,
-                _archive,
-                advise_on_swarm,
-                _image_or_container,
-                _stopped_container,
-                _operands,
-            ),
-            *(_other_tag, _template, _build_files, _misplaced_word, _process),
-        ):
-            advice = advice or rule(line, error, engine)
-        return advice
+        return _any_mistake(line, error, engine, stdin, code)
     return None
+
+
+def _any_mistake(
+    line: TypedLine, error: str, engine: EngineEvidence, stdin: str, code: int
+) -> str | None:
+    if _is_compose(line):
+        return advise_on_compose(line.args[1:], error, engine) or _other_tag(line, error, engine)
+    advice = None
+    if line.verb == "image build" and len(line.operands) == 1:
+        advice = explain_build(read_build(line, error, stdin, engine))
+    elif line.verb == "container run" and line.operands:
+        advice = explain_signalled_run(line.operands[0], code, engine)
+    rules: list[_Rule] = [_name_conflict, _operand_count, _archive, advise_on_swarm]
+    rules += [_no_such_container, _container_for_image, _stopped_container, _operands]
+    rules += [_word_for_image, _other_tag, _template, _build_files, _misplaced_word, _process]
+    return advice or _first(rules, line, error, engine)
 
 
 def _typing_mistake(line: TypedLine, error: str, engine: EngineEvidence) -> str | None:
     """Return the advice of the rules that explain only a line's own words."""
     if _is_compose(line):
         return advise_on_compose_line(line.args[1:], error)
-    rules: list[Callable[[TypedLine, str, EngineEvidence], str | None]]
-    rules = [_operand_count, _image_or_container, _operands, _template, _build_files]
-    rules += [_misplaced_word, _typed_program]
+    rules: list[_Rule] = [_name_conflict, _operand_count, _no_such_container, _container_for_image]
+    rules += [_operands, _word_for_image, _template, _build_files, _misplaced_word, _typed_program]
     if "No such container" in error or line.verb in _NAMES_SERVICE:
         rules += [missing_service, on_another_node]
+    return _first(rules, line, error, engine)
+
+
+def _first(
+    rules: Sequence[_Rule], line: TypedLine, text: str, engine: EngineEvidence
+) -> str | None:
     for rule in rules:
-        if advice := rule(line, error, engine):
+        if advice := rule(line, text, engine):
             return advice
     return None
 
@@ -199,28 +204,46 @@ def remark_on_docker(
     argv: Sequence[str], output: str, client: Client, *, stdin: str = ""
 ) -> str | None:
     """Return a remark on a line that succeeded but cannot have done what was meant, or None."""
-    if is_advice_paused():
-        return None
     line, engine = read_line(COMMANDS, "", argv), _evidence(argv, lambda: client)
+    policy = client.selection.help
     with RuleGuard(), contextlib.suppress(FlagError):
-        if is_in_incident():
-            return remark(argv, output)
+        if not policy.allows(Help.DIAGNOSIS):
+            return remark(argv, output, client) if policy.allows(Help.GENERAL) else None
         if _is_compose(line):
             return remark_on_compose(line.args[1:], engine)
         if line.verb == "image build":
-            return remark_on_dockerfile(read_build(line, output, stdin).dockerfile)
-        advice = remark(argv, output) or _not_running(line, _plain(output), engine)
+            return remark_on_dockerfile(read_build(line, output, stdin, engine).dockerfile)
+        advice = remark(argv, output, client) or _not_running(line, _plain(output), engine)
         advice = advice or _mounts_and_ports(line, engine) or _stale(line, engine)
         advice = advice or explain_ignored_env_file(line, output, engine)
         if not advice and line.verb in ("container stop", "container restart") and line.operands:
-            return explain_slow_stop(engine, container=line.operands)
+            return explain_slow_stop(engine, container=list(line.operands))
         return advice
     return None
 
 
+def _planned_container(line: TypedLine, engine: EngineEvidence) -> Json:
+    """Return the details that a `run` line gives its container, which `--rm` may have removed."""
+    image, *command = line.operands
+    flags, config = line.flags, dict(engine.image_config(image))
+    if flags["entrypoint"]:
+        config |= {"Entrypoint": [flags["entrypoint"]], "Cmd": []}
+    overrides = {"Cmd": command, "User": flags["user"], "WorkingDir": flags["workdir"]}
+    config |= {key: value for key, value in overrides.items() if value}
+    networks = [*(flags.get("network") or ()), *(flags.get("net") or ())] or ["bridge"]
+    settings: Json = {"Networks": {str(name): {} for name in networks}}
+    config |= {"Image": image, "Env": [*(config.get("Env") or ()), *(flags.get("env") or ())]}
+    host = {
+        "NetworkMode": str(networks[0]),
+        "ExtraHosts": flags["add-host"],
+        "Links": flags["link"],
+    }
+    return {"Image": image, "Config": config, "HostConfig": host, "NetworkSettings": settings}
+
+
 def _stale(line: TypedLine, engine: EngineEvidence) -> str | None:
     """Explain a container that the line starts from an outdated image."""
-    if line.verb in ("container start", "container restart"):
+    if line.verb in _STARTS:
         return explain_outdated(engine.inspect(line.operands[0]), engine)
     if line.verb == "container run":
         mounted = [volume.partition(":")[0] for volume in line.flags["volume"]]
@@ -243,9 +266,7 @@ def _not_running(line: TypedLine, output: str, engine: EngineEvidence) -> str | 
     flags = line.flags
     if not flags.values or flags.get("quiet") or flags.get("format") or flags.get("filter"):
         return None
-    if line.verb in ("container start", "container restart") or (
-        line.verb == "container run" and flags["detach"]
-    ):
+    if line.verb in _STARTS or (line.verb == "container run" and flags["detach"]):
         names = output.split()[-1:] if line.verb in _CREATE else line.operands
         return watch_start(names[0], engine) if names else None
     if line.verb == "container logs":
@@ -255,17 +276,18 @@ def _not_running(line: TypedLine, output: str, engine: EngineEvidence) -> str | 
             return explain_recent_exit(newest["Id"], engine)
     if _SHOWS_TASKS.fullmatch(line.verb) and not flags.get("detach"):
         return explain_tasks(line, engine)
-    if (
-        line.verb == "container run"
-        and len(line.operands) == 1
-        and not output
-        and not flags["interactive"]
-    ):
-        cause = early_success(planned_container(line, engine))
+    if line.verb == "container run" and len(line.operands) == 1:
+        return _default_command(line, output, engine)
+    return None
+
+
+def _default_command(line: TypedLine, output: str, engine: EngineEvidence) -> str | None:
+    """Explain the output of a `run` in the foreground that has run its image's own command."""
+    if not output and not line.flags["interactive"]:
+        cause = early_success(container_at(engine, _planned_container(line, engine)))
         return cause and f"the container has exited: {cause}"
-    variable = re.search(r"\$\{?[A-Z_]+\}?", output)
-    if line.verb == "container run" and len(line.operands) == 1 and variable:
-        argv = planned_container(line, engine)["Config"].get("Cmd") or ()
+    if variable := re.search(r"\$\{?[A-Z_]+\}?", output):
+        argv = _planned_container(line, engine)["Config"].get("Cmd") or ()
         if "-c" not in argv and variable[0] in " ".join(argv):
             return f"no shell runs a CMD in brackets, so {variable[0]} stays text: write it without the brackets"
     return None
@@ -397,11 +419,18 @@ def _process(line: TypedLine, error: str, engine: EngineEvidence) -> str | None:
         and (advice := _mounts_and_ports(line, engine))
     ):
         return advice
-    return explain_output(planned_container(line, engine), error, engine)
+    return explain_output(_planned_container(line, engine), error, engine)
 
 
-def _image_or_container(line: TypedLine, error: str, engine: EngineEvidence) -> str | None:
-    """Explain the name of a container in place of an image, or the reverse."""
+def _name_conflict(line: TypedLine, error: str, _: EngineEvidence) -> str | None:
+    if line.verb != "container rename" or "is already in use by container" not in error:
+        return None
+    taken = quote(line.operands[1])
+    return f"choose another new name, or first rename the container that has it: `%docker rename {taken} NAME`"
+
+
+def _no_such_container(line: TypedLine, error: str, engine: EngineEvidence) -> str | None:
+    """Explain the name of something else in place of a container's."""
     is_missing = re.search(r"No such container|network \S+ not found", error)
     if line.verb in ("network connect", "network disconnect") and is_missing:
         first, second = line.operands
@@ -427,6 +456,10 @@ def _image_or_container(line: TypedLine, error: str, engine: EngineEvidence) -> 
             f"{name} is an image, not a container: `%docker run` creates a container from it, "
             f"and `%docker ps -a --filter ancestor={quote(name)}` lists those that exist"
         )
+    return None
+
+
+def _container_for_image(line: TypedLine, error: str, engine: EngineEvidence) -> str | None:
     missing = re.search(r"(?:No such image:|pull access denied for|cannot pull) ([\w./-]+)", error)
     if missing is None or (container := engine.containers.get(name := missing[1])) is None:
         return None
@@ -458,10 +491,7 @@ def _stopped_container(line: TypedLine, error: str, engine: EngineEvidence) -> s
         and not engine.inspect(name)["State"]["OOMKilled"]
     ):
         return None  # it was stopped
-    details = engine.inspect(name)
-    return explain_exit(details, engine) or (
-        f"a container runs only as long as its main process, and {describe_exit(details, engine)}"
-    )
+    return explain_not_running(engine.inspect(name), engine)
 
 
 def _operands(line: TypedLine, error: str, engine: EngineEvidence) -> str | None:
@@ -486,6 +516,11 @@ def _operands(line: TypedLine, error: str, engine: EngineEvidence) -> str | None
             f"“{path[1]}” was read as the path in the container, which must begin with /: "
             "write `-v VOLUME:/path`"
         )
+    return None
+
+
+def _word_for_image(line: TypedLine, error: str, engine: EngineEvidence) -> str | None:
+    """Explain a word of `run` that was taken for the image."""
     is_bad_image = re.search(r"pull access denied|cannot pull|invalid reference format", error)
     if line.verb not in _CREATE or not line.operands or not is_bad_image:
         return None

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable
 
 from labkit.client.diagnosis.docker_messages import advise
 from labkit.client.diagnosis.patterns import first_match as first_match
-from labkit.client.diagnosis.practice import is_in_incident
-from labkit.records.exam_journal import running_exam
+from labkit.client.selection import Selection
+from labkit.records.help_policy import Help, HelpPolicy
 
 # The messages that are about a line's own words, or about the lab itself.
 _ABOUT_THE_LINE = re.compile(
@@ -20,8 +20,12 @@ _ABOUT_THE_LINE = re.compile(
 )
 
 
-def advise_unasked(text: str, names: Callable[[str], Iterable[str]]) -> str | None:
+def advise_unasked(
+    text: str,
+    names: Callable[[str], Iterable[str]],
+    policy: HelpPolicy | None = None,  # AMBIENT
+) -> str | None:
     """Return `advise` for a failed command. During an incident, it is only about typing."""
-    if running_exam() or (is_in_incident() and not _ABOUT_THE_LINE.search(text)):
-        return None
-    return advise(text, names)
+    policy = policy or Selection.from_environment().help  # AMBIENT
+    is_allowed = policy.allows(Help.GENERAL if _ABOUT_THE_LINE.search(text) else Help.DIAGNOSIS)
+    return advise(text, names) if is_allowed else None

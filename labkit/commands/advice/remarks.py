@@ -5,36 +5,38 @@ The command's output is unchanged; the hint is shown next to it.
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from shlex import quote
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+from labkit.base.variables import ENVIRONMENT
+
+if TYPE_CHECKING:
+    from labkit.client import Client
 
 _NETWORK = re.compile(r"\.Networks\.(\w+)")
 
 
 def remark(
-    words: Sequence[str], said: str, environment: Mapping[str, str] = os.environ
+    words: Sequence[str], said: str, client: Client, environment: Mapping[str, str] = ENVIRONMENT
 ) -> str | None:
     """Return a hint for a successful command, or None. `said` is its last output."""
     if "<no value>" in said and "inspect" in words:
         return _no_value(" ".join(words))
     if any(word.startswith(("-e", "--env")) for word in words):
-        return _lost_variable(words, environment) or host_network(words)
-    return host_network(words) or _single_braces(words)
+        return _lost_variable(words, environment) or host_network(words, client)
+    return host_network(words, client) or _single_braces(words)
 
 
-def host_network(words: Sequence[str]) -> str | None:
+def host_network(words: Sequence[str], client: Client) -> str | None:
     """Return where a server listens that was started on the lab's `host` network."""
     if not {"host", "--network=host", "--net=host"} & set(words):
         return None
-    from labkit.client.targets.selection import selected_engine
-
     flags = _flags(words)
     networks = [*flags.get("network", ()), *flags.get("net", ())]
-    if not flags.get("detach") or "host" not in map(str, networks) or not selected_engine().node:
+    if not flags.get("detach") or "host" not in map(str, networks) or not client.lab_node:
         return None
     return (
         "the container’s host is the lab host, not the machine that runs this notebook: "

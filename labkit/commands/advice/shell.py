@@ -7,9 +7,8 @@ import re
 
 from labkit.client.diagnosis.engine_evidence import EngineEvidence, networks_of
 from labkit.client.diagnosis.mentions import in_command
-from labkit.client.diagnosis.practice import is_in_incident
 from labkit.commands.advice.connections import explain_from_machine
-from labkit.records.exam_journal import running_exam
+from labkit.records.help_policy import Help
 
 _CONNECTS = re.compile(r"\s*(?:sudo +)?(curl|wget|ping|nc|telnet|redis-cli|psql|mysql)\s")
 _RUNS_ELSEWHERE = re.compile(r"\s*(?:sudo +)?(docker|kubectl|labkit|minikube|ssh)\b")
@@ -18,7 +17,7 @@ _DATA_PATH = re.compile(r"/var/lib/docker[\w./-]*")
 
 def advise_on_shell(command: str, engine: EngineEvidence) -> str | None:
     """Return advice for a shell command that failed on the machine that runs the notebook."""
-    if _RUNS_ELSEWHERE.match(command) or running_exam():
+    if _RUNS_ELSEWHERE.match(command) or not engine.client.selection.help.allows(Help.GENERAL):
         return None
     subject = _lab_host_path(command) or _lab_host_address(command, engine)
     if not engine.client.lab_node:
@@ -56,6 +55,6 @@ def _lab_host_address(command: str, engine: EngineEvidence) -> str | None:
 
 
 def _published_port(command: str, engine: EngineEvidence) -> str | None:
-    if not _CONNECTS.match(command) or is_in_incident():
+    if not _CONNECTS.match(command):
         return None
     return explain_from_machine(in_command(command, ()), engine)

@@ -3,25 +3,24 @@
 
 from __future__ import annotations
 
-import os
 import re
 from functools import partial
 from pathlib import Path
 from shlex import quote
 
-from labkit.base.types import Json
+from labkit.base.variables import ENVIRONMENT
 from labkit.client import Client
-from labkit.client.diagnosis.endings import describe_code, ending_of, failed_health_check
+from labkit.client.diagnosis.docker_facts import STACK
+from labkit.client.diagnosis.docker_finding_kinds import DockerKind
 from labkit.client.diagnosis.engine_evidence import EngineEvidence
-from labkit.client.diagnosis.findings import quoted
+from labkit.client.diagnosis.findings import Subject
 from labkit.client.diagnosis.patterns import first_match
-from labkit.client.diagnosis.practice import names_drill
-from labkit.client.diagnosis.processes import Process, explain_failure
 from labkit.client.node_contexts import node_address, node_contexts
 from labkit.commands.advice.builds import read_start
-from labkit.commands.advice.containers import explain_exit
+from labkit.commands.advice.state import exit_advice, findings_at, first_advice
 from labkit.commands.advice.typed_line import TypedLine, closest
 from labkit.commands.docker.swarm.routing import managers_elsewhere
+from labkit.commands.explain.swarm import task_failure
 
 _NODES_MAX = 10
 _MESSAGES = (
@@ -52,26 +51,18 @@ _MESSAGES = (
     (r"does not have a previous spec", "this service has no earlier version to return to: a rollback undoes the last update, once"),
     (r"node (\S+) not found|[Nn]o such node: (\S+)", "the swarm has no node {0}: `%docker node ls` lists them"),
 )  # fmt: skip
-_TASK_ERRORS = (
-    (r"scheduling constraints not satisfied", "no available node meets its constraints: `%docker node update --label-add KEY=VALUE NODE` adds a label, and `service update --constraint-rm` drops a constraint"),
-    (r"insufficient resources", "it reserves more CPU or memory than any node has left: lower the reservation"),
-    (r"host-mode port already in use", "a port in host mode allows one task on each node: use fewer replicas, or the routing mesh"),
-    (r"max replicas per node", "it has more replicas than its limit for each node allows"),
-    (r"no suitable node \(\d+ nodes? not available", "every node is drained, paused or down: `%docker node update --availability active NODE`"),
-    (r"(?:No such image:|cannot pull|pull access denied for) ([^\s,]*[^\s,:])", "its node neither has nor can pull {0}. Each node has its own images: check the name, and push an image of yours to a registry"),
-    (r"bind source path does not exist: (\S+)", "a bind mount’s source must exist on the task’s node, and {0} does not"),
-)  # fmt: skip
 
 
-def _engine_of(node: str) -> EngineEvidence:
-    return EngineEvidence(partial(Client, node_address(node)))
+def _engine_of(node: str, engine: EngineEvidence) -> EngineEvidence:
+    selection = engine.client.selection
+    return EngineEvidence(partial(Client, selection, node_address(node, selection.paths)))
 
 
 def _manager(engine: EngineEvidence) -> EngineEvidence:
     """Return the engine that Swarm's commands go to."""
     for node in managers_elsewhere(engine.client):
         if node["status"] == "running":
-            return _engine_of(node["name"])
+            return _engine_of(node["name"], engine)
     return engine
 
 
@@ -92,7 +83,7 @@ def explain_ignored_env_file(line: TypedLine, error: str, _: EngineEvidence) -> 
     for file in map(Path, line.flags.get("compose-file") or ()):
         defined = re.findall(r"(?m)^(?:export )?(\w+)=", read_start(file.parent / ".env"))
         for name in re.findall(r"(?<!\$)\$\{?(\w+)\b(?!:?-)", read_start(file)):
-            if name in defined and name not in os.environ:
+            if name in defined and name not in ENVIRONMENT:
                 return f"unlike Compose, `stack deploy` does not read .env, so {name} is empty: set it in the environment first"
     return None
 
@@ -131,8 +122,8 @@ def on_another_node(line: TypedLine, error: str, engine: EngineEvidence) -> str 
     if line.verb.startswith("service "):
         return f"the swarm has no network {name}, and a service needs an overlay: `%docker network create -d overlay NAME`"
     path = f"/networks/{name}" if kind == "network" else f"/containers/{name}/json"
-    for node in list(node_contexts())[:_NODES_MAX]:
-        if engine.client.lab_node not in ("", node) and _engine_of(node).get(path):
+    for node in list(node_contexts(engine.client.selection.paths))[:_NODES_MAX]:
+        if engine.client.lab_node not in ("", node) and _engine_of(node, engine).get(path):
             return f"each node has its own engine, and this {kind} is on {node}: `%docker --context {node} {line.path} …`"
     return None
 
@@ -145,55 +136,19 @@ def explain_tasks(line: TypedLine, engine: EngineEvidence) -> str | None:
         names = [line.flags["name"]]
     for service in manager.get("/services", status=True):
         spec, status = service["Spec"], service.get("ServiceStatus") or {}
-        stack = (spec.get("Labels") or {}).get("com.docker.stack.namespace")
-        is_meant = not names or spec["Name"] in names or stack in names
+        is_meant = (
+            not names or spec["Name"] in names or (spec.get("Labels") or {}).get(STACK) in names
+        )
         is_job = any(mode.endswith("Job") for mode in spec["Mode"])
         if (
             is_meant
             and not is_job
-            and not names_drill(spec["Name"])
             and status.get("RunningTasks", 0) < status.get("DesiredTasks", 0)
         ):
-            filters = {"service": [service["ID"]], "_up-to-date": ["true"]}
-            if cause := _task_cause(manager.get("/tasks", filters=filters), spec["Name"], manager):
-                return f"service {spec['Name']}: {cause}"
+            rules = partial(task_failure, name=spec["Name"])
+            findings = findings_at(manager, Subject("service", spec["Name"]), rules)
+            if advice := exit_advice(findings[1:], [DockerKind.UNEXPLAINED_EXIT]) or first_advice(
+                findings
+            ):
+                return advice
     return None
-
-
-def _task_cause(tasks: list[Json], service: str, manager: EngineEvidence) -> str | None:
-    for task in sorted(tasks, key=lambda task: task["CreatedAt"], reverse=True):
-        if task["Status"].get("Err") or task["Status"]["State"] == "complete":
-            return explain_task(task, service, manager)
-    return None
-
-
-def explain_task(task: Json, service: str, manager: EngineEvidence) -> str | None:
-    """Return why a task has ended or cannot start, or None."""
-    error = task["Status"].get("Err", "")
-    if task["Status"]["State"] == "complete":
-        return "its command ends without an error, but a service needs one that keeps running; for work that ends, use `--mode replicated-job`"
-    if "non-zero exit" in error:
-        return _task_exit(task, service, manager)
-    return first_match(_TASK_ERRORS, error) or explain_failure(Process((), error))
-
-
-def _task_exit(task: Json, service: str, manager: EngineEvidence) -> str | None:
-    """Return why a task failed, from its container on its node."""
-    status, engine = task["Status"]["ContainerStatus"], manager
-    node = manager.get(f"/nodes/{task['NodeID']}").get("Description", {}).get("Hostname")
-    if manager.client.lab_node and node in node_contexts():
-        engine = _engine_of(node)
-    container = engine.inspect(status["ContainerID"])
-    if "unhealthy container" in task["Status"]["Err"]:
-        result = failed_health_check(container) if container else ""
-        return f"Swarm stopped its task because the health check failed{result and f' with {quoted(result)}'}"
-    exited = f"its program exited with {describe_code(status['ExitCode'])}"
-    if not container:
-        return f"{exited}; labkit cannot read its container on {node or 'its node'}"
-    if ending_of(container, engine).requested_signal():
-        return None
-    if cause := explain_exit(container, engine):
-        return cause
-    if engine.has_empty_log(container["Id"]):
-        return f"{exited} and printed nothing"
-    return f"{exited}: `%docker service logs {quote(service)}` shows its output"

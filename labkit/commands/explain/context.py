@@ -31,6 +31,8 @@ class Context:
     """The status of its response."""
     asked: Sequence[str] = ()
     """The keys of the objects that the question names."""
+    is_asked: bool = True
+    """False if the findings are for advice or a view."""
     secrets: set[str] = field(default_factory=set)
     _compose_files: dict[tuple[str, str], ComposeFiles] = field(default_factory=dict)
     _was_stopped: dict[str, bool] = field(default_factory=dict)

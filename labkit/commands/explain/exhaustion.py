@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from labkit.client.diagnosis.docker_facts import Container
+from labkit.client.diagnosis.docker_finding_kinds import DockerKind
 from labkit.client.diagnosis.findings import Finding
 from labkit.commands.explain.context import Context
 
@@ -22,7 +23,9 @@ def exhaustion(context: Context, container: Container, name: str) -> Iterator[Fi
         if not host.get("Memory"):
             cause = "when the lab or the machine ran out of memory; it has no limit of its own"
         command = f"{container.docker} inspect {container.name}"
-        yield Finding(f"a process of {name} was killed (OOMKilled) {cause}", command)
+        yield container.subject.fault(
+            DockerKind.OUT_OF_MEMORY, f"a process of {name} was killed (OOMKilled) {cause}", command
+        )
     query = {"stream": "0", "one-shot": "1"}
     stats = context.engine(container.node).get(f"/containers/{container.id}/stats", **query)
     pids = (stats or {}).get("pids_stats") or {}
@@ -31,9 +34,14 @@ def exhaustion(context: Context, container: Container, name: str) -> Iterator[Fi
     text = f"{name} runs {count} processes and threads"
     if 0 < limit == host.get("PidsLimit"):
         if count >= limit:
-            yield Finding(f"{text}, which is its `--pids-limit`: it can start no more", command)
+            yield container.subject.fault(
+                DockerKind.PROCESS_LIMIT,
+                f"{text}, which is its `--pids-limit`: it can start no more",
+                command,
+            )
     elif 0 < limit * _DEFAULT_LIMIT_SHARE <= count:
-        yield Finding(
+        yield container.subject.fault(
+            DockerKind.PROCESS_LIMIT,
             f"{text}, of the {limit} that the lab allows it. Look for a fork loop",
             command,
         )

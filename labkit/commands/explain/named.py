@@ -24,7 +24,7 @@ def findings_of(facts: Facts, subject: Subject, rules: Rules | None = None) -> l
     """
     if not facts.help.allows(Help.DIAGNOSIS, subject.name, subject.namespace):
         return []
-    context = Context(facts)
+    context = Context(facts, is_asked=False)
     with RuleGuard():
         if rules is None:
             from labkit.commands.explain.survey import examine_alone

@@ -4,16 +4,24 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from labkit.client.diagnosis.docker_facts import Container
-from labkit.client.diagnosis.findings import Finding, doubt, note, quoted, unix_time
+from labkit.client.diagnosis.docker_finding_kinds import DockerKind
+from labkit.client.diagnosis.findings import (
+    Finding,
+    Severity,
+    Subject,
+    quoted,
+    unix_time,
+)
 from labkit.client.diagnosis.logs import last_error, log_excerpt
 from labkit.client.diagnosis.model import listed
 from labkit.client.diagnosis.mounts import Filesystem, PathError
 from labkit.client.diagnosis.traffic import Traffic
 from labkit.client.targets.selection import DEFAULT_NODE
 from labkit.commands.explain.context import ADDED, Context
-from labkit.commands.explain.stale_images import explain_stale_image
+from labkit.commands.explain.stale_images import changed_sources
 
 _REWRITTEN = re.compile(r"/(tmp|run|etc|dev|var(?!/www))\b|.*(/\.|\.(pyc|log|pid|lock)$)")
 """The paths of an image that programs and their entrypoints change as a matter of course."""
@@ -32,7 +40,7 @@ def file_findings(
     findings = [*filesystem.explain(errors, is_failing=is_failing)][:2]
     if not findings and context.is_detailed and not 0 < context.status < 400:
         earlier = [*filesystem.explain(errors, is_failing=True)][:1]
-        findings = [finding._replace(is_fault=False) for finding in earlier]
+        findings = [replace(finding, severity=Severity.NOTE) for finding in earlier]
     findings += filesystem.changes()
     if not findings:
         findings += filesystem.oddities(is_detailed=context.is_detailed or is_failing)
@@ -45,7 +53,8 @@ def log_notes(context: Context, filesystem: Filesystem, log: str, logs: str) -> 
     has_scripts = any("initdb.d" in mount.target for mount in filesystem.files.mounts)
     is_refusing = re.search("authentication failed|does not exist", log)
     if "Skipping initialization" in log and (has_scripts or is_refusing or context.is_detailed):
-        yield note(
+        yield container.subject.note(
+            DockerKind.SKIPPED_INITIALIZATION,
             f"{name} has logged “Skipping initialization”. The official postgres image applies "
             "POSTGRES_PASSWORD, POSTGRES_USER, POSTGRES_DB and the scripts in "
             "/docker-entrypoint-initdb.d only on an empty volume, so later changes have no effect",
@@ -53,14 +62,17 @@ def log_notes(context: Context, filesystem: Filesystem, log: str, logs: str) -> 
         )
     if warning := _STAND_IN_WARNING.search(log):
         text = f"the image of {name} is a stand-in, and warns that the official one would differ"
-        yield doubt(text, logs)._replace(output=log_excerpt(warning[0]))
+        yield container.subject.doubt(
+            DockerKind.STAND_IN, text, logs, output=log_excerpt(warning[0])
+        )
     is_unbuffered = container.variables.get("PYTHONUNBUFFERED") or container.config.get("Tty")
     if log.strip() or is_unbuffered:
         return
     for process in filesystem.files.processes:
         has_own_code = any(arg == "-c" or arg.endswith(".py") for arg in process["argv"])
         if process["program"].startswith("python") and has_own_code and "-u" not in process["argv"]:
-            yield note(
+            yield container.subject.note(
+                DockerKind.BUFFERED_OUTPUT,
                 f"the log of {name} is empty. Without a terminal, Python buffers what a program "
                 "prints: if this one should have printed something, set PYTHONUNBUFFERED=1",
                 logs,
@@ -68,7 +80,12 @@ def log_notes(context: Context, filesystem: Filesystem, log: str, logs: str) -> 
 
 
 def logged_error(
-    context: Context, name: str, log: str, logs: str, traffic: Sequence[Traffic]
+    context: Context,
+    name: str,
+    log: str,
+    logs: str,
+    traffic: Sequence[Traffic],
+    subject: Subject = Subject("", ""),  # noqa: B008 - AMBIENT
 ) -> Iterator[Finding]:
     """Yield the error at the end of a running program's log, for want of a known cause."""
     lines = log.splitlines() if context.status >= 500 else log.splitlines()[-3:]
@@ -77,13 +94,20 @@ def logged_error(
         lines = [line for line in lines if not _NO_CONNECTION.search(line)]
     error = last_error("\n".join(lines))
     if error and not 0 < context.status < 400:
-        yield doubt(f"{name} has logged {quoted(error)}", f"{logs} --timestamps")
+        yield subject.doubt(
+            DockerKind.LOGGED_ERROR, f"{name} has logged {quoted(error)}", f"{logs} --timestamps"
+        )
 
 
-def quoted_log(name: str, log: str, logs: str) -> Iterator[Finding]:
+def quoted_log(
+    name: str,
+    log: str,
+    logs: str,
+    subject: Subject = Subject("", ""),  # noqa: B008 - AMBIENT
+) -> Iterator[Finding]:
     """Yield the telling lines of a log, beside a finding that another command shows."""
     if lines := log_excerpt(log):
-        yield note(f"{name} has logged this", logs)._replace(output=lines)
+        yield subject.note(DockerKind.LOG_EXCERPT, f"{name} has logged this", logs, output=lines)
 
 
 def edited_files(context: Context, container: Container, name: str) -> Iterator[Finding]:
@@ -101,7 +125,8 @@ def edited_files(context: Context, container: Container, name: str) -> Iterator[
         if not (entry and entry.is_directory) and not files.mount_at(path):
             edited.append(path)
     if edited:
-        yield doubt(
+        yield container.subject.doubt(
+            DockerKind.EDITED_IN_CONTAINER,
             f"{name} differs from its image in {listed(edited)}, which was changed or deleted "
             "inside it. A new container would have the image’s version",
             f"{container.docker} diff {container.name}",
@@ -118,10 +143,10 @@ def rebuilt_image(
         return
     if image["Id"] == container.details["Image"]:
         sources = [mount["Source"] for mount in container.details["Mounts"]]
-        if text := explain_stale_image(tag, sources, engine):
-            yield Finding(text, command)
+        yield from changed_sources(container.subject, tag, sources, engine)
     elif unix_time(image["Metadata"]["LastTagTime"]) > unix_time(container.details["Created"]):
-        yield Finding(
+        yield container.subject.fault(
+            DockerKind.OLD_IMAGE,
             f"{name} runs an old image: {tag} was rebuilt or tagged after its start, and an "
             f"unchanged name starts no update. Use a new tag for each build, with {remedy}",
             command,

@@ -13,8 +13,10 @@ from shlex import join, quote
 from labkit.base.errors import LabkitError
 from labkit.base.files.text_files import read_text
 from labkit.base.types import Json
+from labkit.base.variables import ENVIRONMENT
 from labkit.client.diagnosis.docker_facts import Container
-from labkit.client.diagnosis.findings import Finding, note, unix_time
+from labkit.client.diagnosis.docker_finding_kinds import DockerKind
+from labkit.client.diagnosis.findings import Finding, is_secret_name, unix_time
 from labkit.client.diagnosis.mentions import variables_of
 from labkit.client.diagnosis.model import listed
 from labkit.commands.compose import labels
@@ -22,6 +24,17 @@ from labkit.commands.compose_file.model import Project, ProjectOptions
 
 _BYTES_MAX = 256 * 1024
 _KEPT = "A container keeps its settings, even when it restarts"
+RUN_ANEW = "remove it, which deletes its files outside volumes, and run a new one"
+
+
+def up_command(container: Container) -> str:
+    """Return the command that brings a container's Compose project up to date, from anywhere."""
+    args = ["docker", "compose", "-p", container.label(labels.PROJECT)]
+    for flag, label in (("-f", labels.CONFIG_FILES), ("--env-file", labels.ENVIRONMENT_FILE)):
+        for file in container.label(label).split(","):
+            if os.path.isfile(file):
+                args += [flag, os.path.relpath(file)]
+    return join([*args, "up", "-d"])
 
 
 class ComposeFiles:
@@ -34,7 +47,7 @@ class ComposeFiles:
         self._env_files = env_files or [str(self._directory / ".env")]
         self._options = ProjectOptions(
             self._directory,
-            os.environ,
+            ENVIRONMENT,
             files,
             project_name=container.label(labels.PROJECT),
             project_directory=str(self._directory),
@@ -89,10 +102,12 @@ class ComposeFiles:
         if not edited or self._unset(written):
             return
         differences = listed(_differences(service, container), "its settings")
-        yield Finding(
+        yield container.subject.fault(
+            DockerKind.OLD_SETTINGS,
             f"{listed(edited)} changed after {container.name} was created, and the container "
-            f"differs in {differences}. {_KEPT}: `%compose up -d` recreates it",
+            f"differs in {differences}. {_KEPT}",
             f"{self.command}; {container.docker} inspect {container.name}",
+            next_command=up_command(container),
         )
 
     def variable_notes(self, container: Container) -> Iterator[Finding]:
@@ -105,7 +120,8 @@ class ComposeFiles:
         if unset := self._unset(written):
             # An unquoted `$` in a password makes the rest of it a variable's name.
             names = listed(name if name.isupper() else "a name after a `$`" for name in unset)
-            yield note(
+            yield container.subject.note(
+                DockerKind.ODD_VARIABLE,
                 f"Compose put an empty text for {names} into the settings of {container.name}: it "
                 "fills in variables from your shell and .env, not from `env_file`, and a literal "
                 "dollar sign is written `$$`",
@@ -119,10 +135,15 @@ class ComposeFiles:
         for name, value in re.findall(r"(?m)^(?!COMPOSE_)(\w+)=(.*)", read_text(path)):
             if not re.search(rf"\b{name}\b", text):
                 unused.append(name)
-            elif name in str(written) and os.environ.get(name, "") not in value:
-                yield note(f"your own variable {name} overrides that in {path.name}", self.command)
+            elif name in str(written) and ENVIRONMENT.get(name, "") not in value:
+                yield container.subject.note(
+                    DockerKind.ODD_VARIABLE,
+                    f"your own variable {name} overrides that in {path.name}",
+                    self.command,
+                )
         if unused:
-            yield note(
+            yield container.subject.note(
+                DockerKind.ODD_VARIABLE,
                 f"{path.name} sets {listed(unused)}, which Compose passes to no container: that "
                 "file only fills in `${…}`, unless `env_file` names it",
                 self.command,
@@ -162,7 +183,8 @@ def changed_env_files(container: Container, record: Json) -> Iterator[Finding]:
     try:
         current = variables_of(read_environment(paths, (), Path()))
     except LabkitError:  # its message quotes the line, which may hold a secret
-        yield note(
+        yield container.subject.note(
+            DockerKind.OLD_SETTINGS,
             f"{files} changed after {container.name} was created, and cannot be read as an env "
             f"file now. {_KEPT}",
             f"{container.docker} inspect {container.name}",
@@ -170,8 +192,10 @@ def changed_env_files(container: Container, record: Json) -> Iterator[Finding]:
         return
     names = [name for name in current if current[name] != container.variables.get(name)]
     if names := [name for name in names if name not in record["overridden"]]:
-        yield Finding(
-            f"{listed(names)} changed in {files} after "
-            f"{container.name} was created. {_KEPT}: remove it and run a new one",
-            f"{container.docker} exec {container.name} printenv {quote(names[0])}",
-        )
+        # The command must not print a secret into a notebook that is handed in.
+        command = f"{container.docker} inspect -f '{{{{.Created}}}}' {container.name}"
+        if shown := [name for name in names if not is_secret_name(name)]:
+            command = f"{container.docker} exec {container.name} printenv {quote(shown[0])}"
+        text = f"{listed(names)} changed in {files} after {container.name} was created"
+        text += f". {_KEPT}: {RUN_ANEW}"
+        yield container.subject.fault(DockerKind.OLD_SETTINGS, text, command)

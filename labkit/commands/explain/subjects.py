@@ -14,7 +14,7 @@ _DOCKER_KINDS = ("container", "task", "service", "project", "stack", "image", "v
 _INDIRECT = ("image", "volume", "network", "release")
 
 
-class Subject(NamedTuple):
+class ObjectName(NamedTuple):
     """One name of an object. `kind` is a word of Docker's, or a Kubernetes resource."""
 
     kind: str
@@ -28,7 +28,7 @@ def is_kind(facts: Facts, word: str) -> bool:
     return word in _DOCKER_KINDS or bool(facts.kinds.resource_of(word))
 
 
-def subjects(facts: Facts) -> Iterator[Subject]:
+def names_in(facts: Facts) -> Iterator[ObjectName]:
     """Yield the names of the parts of applications. An image stands for its containers."""
     for container in facts.engines.containers:
         key, image = container.key, container.config["Image"].partition("@")[0]
@@ -36,33 +36,33 @@ def subjects(facts: Facts) -> Iterator[Subject]:
         if container.label(CONFIG_HASH):
             names.append(("service", container.label(SERVICE)))
             project = container.label(PROJECT)
-            yield Subject("project", project, f"project/{project}")
+            yield ObjectName("project", project, f"project/{project}")
         names += [("image", image), ("image", image.rpartition(":")[0])]
         names += [("volume", mount.get("Name")) for mount in container.details["Mounts"]]
         names += [("network", name) for name in container.endpoints]
-        yield from (Subject(kind, name, key) for kind, name in names if name)
+        yield from (ObjectName(kind, name, key) for kind, name in names if name)
     for service in facts.engines.services:
-        yield Subject("service", service.name, service.key)
+        yield ObjectName("service", service.name, service.key)
         if service.stack:
-            yield Subject("service", service.short_name, service.key)
-            yield Subject("stack", service.stack, service.key)
+            yield ObjectName("service", service.short_name, service.key)
+            yield ObjectName("stack", service.stack, service.key)
     for node in facts.engines.nodes.rows:
-        yield Subject("nodes", node, MACHINES)
-    yield from _kube_subjects(facts, APPLICATION_RESOURCES)
+        yield ObjectName("nodes", node, MACHINES)
+    yield from _kube_names(facts, APPLICATION_RESOURCES)
 
 
-def _kube_subjects(facts: Facts, resources: Sequence[str]) -> Iterator[Subject]:
+def _kube_names(facts: Facts, resources: Sequence[str]) -> Iterator[ObjectName]:
     if facts.whole_cluster and (cluster := facts.cluster_with(*resources)):
         for resource in resources:
             for obj in cluster.view.every(resource):
                 metadata = obj.value["metadata"]
-                yield Subject(resource, metadata["name"], obj.key, metadata.get("namespace", ""))
+                yield ObjectName(resource, metadata["name"], obj.key, metadata.get("namespace", ""))
                 release = (metadata.get("annotations") or {}).get("meta.helm.sh/release-name")
                 if release and not metadata.get("ownerReferences"):
-                    yield Subject("release", release, obj.key, metadata.get("namespace", ""))
+                    yield ObjectName("release", release, obj.key, metadata.get("namespace", ""))
 
 
-def _removed_pods(facts: Facts) -> Iterator[Subject]:
+def _removed_pods(facts: Facts) -> Iterator[ObjectName]:
     """Yield the Pods of which only warnings are left. Those events stand for them."""
     if facts.whole_cluster:
         from labkit.client.diagnosis.kube_departed import departed_warnings
@@ -70,7 +70,7 @@ def _removed_pods(facts: Facts) -> Iterator[Subject]:
 
         for warning in departed_warnings(facts.whole_cluster):
             name = warning["involvedObject"]["name"]
-            yield Subject("pods", name, key_of("events", warning), namespace_of(warning))
+            yield ObjectName("pods", name, key_of("events", warning), namespace_of(warning))
 
 
 def find_keys(facts: Facts, text: str, namespace: str) -> list[str]:
@@ -81,26 +81,44 @@ def find_keys(facts: Facts, text: str, namespace: str) -> list[str]:
     kind, slash, name = text.partition("/")
     if not (slash and is_kind(facts, kind)):
         kind, name = "", text
-    matches = [subject for subject in subjects(facts) if subject.name == name]
-    if kind:
-        resource = facts.kinds.resource_of(kind)
-        matches = [item for item in matches if item.kind in (kind, resource)]
-        others = [resource] if resource else []
-    else:
-        others = facts.stored_resources if facts.cluster_target else []
-    if not matches:
-        matches = [item for item in _kube_subjects(facts, others) if item.name == name]
-        matches = [item for item in matches if not (kind and item.kind == "release")]
-    if not matches and (not kind or others == ["pods"]):
-        matches = [item for item in _removed_pods(facts) if item.name == name]
+    matches = _matches(facts, kind, name)
     if namespace:  # as in kubectl, it does not apply to a kind that has no namespaces
         scopes = (namespace, "") if kind and kind not in _DOCKER_KINDS else (namespace,)
         return [item.key for item in matches if item.namespace in scopes]
-    direct = [item for item in matches if item.kind not in _INDIRECT]
-    near = [item for item in direct if item.namespace in ("", facts.namespace)]
     if not matches and len(name) >= 4 and kind in ("", "container"):
         return [item.key for item in facts.engines.containers if item.id.startswith(name)]
-    return [item.key for item in near or direct or matches]
+    return [item.key for item in _nearest(matches, facts.namespace)]
+
+
+def _matches(facts: Facts, kind: str, name: str) -> list[ObjectName]:
+    """Return the objects of a name, from the first group of `_candidates` that has any."""
+    kinds = (kind, facts.kinds.resource_of(kind)) if kind else ()
+    for candidates in _candidates(facts, kind):
+        matches = [item for item in candidates if item.name == name]
+        if kind:
+            matches = [item for item in matches if item.kind in kinds]
+        if matches:
+            return matches
+    return []
+
+
+def _candidates(facts: Facts, kind: str) -> Iterator[Iterator[ObjectName]]:
+    """Yield the applications' parts, then all other stored objects, and last the removed Pods."""
+    yield names_in(facts)
+    resource = facts.kinds.resource_of(kind) if kind else ""
+    if resource:
+        yield _kube_names(facts, [resource])
+    elif not kind and facts.cluster_target:
+        yield _kube_names(facts, facts.stored_resources)
+    if not kind or resource == "pods":
+        yield _removed_pods(facts)
+
+
+def _nearest(matches: list[ObjectName], namespace: str) -> list[ObjectName]:
+    """Prefer an object to those that only use an image or a volume, and the current namespace."""
+    direct = [item for item in matches if item.kind not in _INDIRECT]
+    near = [item for item in direct if item.namespace in ("", namespace)]
+    return near or direct or matches
 
 
 def all_keys(facts: Facts, namespace: str) -> list[str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
 from difflib import get_close_matches
 from functools import partial
 from typing import NamedTuple, TypeVar
@@ -13,30 +14,48 @@ from labkit.base.errors import LabkitError, NotFound
 from labkit.client.diagnosis.collect import Facts
 from labkit.client.diagnosis.diagnose import diagnose
 from labkit.client.diagnosis.docker_facts import Container
-from labkit.client.diagnosis.findings import Finding, Report, Section, Subject, concealed
+from labkit.client.diagnosis.findings import (
+    Evidence,
+    Finding,
+    Report,
+    Section,
+    Severity,
+    Subject,
+    concealed,
+)
 from labkit.client.diagnosis.health import Difference, container_differences, service_differences
 from labkit.client.diagnosis.load_results import with_last_load
 from labkit.client.diagnosis.model import BROWSER, Destination, listed
 from labkit.client.diagnosis.traffic import Traffic, container_traffic, pod_traffic
+from labkit.client.selection import Selection
 from labkit.commands.explain import NO_EVIDENCE, RuleGuard
 from labkit.commands.explain.containers import (
     compare_project,
     examine_container,
     examine_project,
-    unused_volumes,
 )
 from labkit.commands.explain.context import Context
-from labkit.commands.explain.subjects import all_keys, find_keys, subjects
-from labkit.commands.explain.swarm import MACHINES, compare_swarm, examine_machines, examine_service
+from labkit.commands.explain.storage import unused_volumes
+from labkit.commands.explain.subjects import all_keys, find_keys, names_in
+from labkit.commands.explain.swarm import (
+    MACHINES,
+    NODES,
+    compare_swarm,
+    examine_machines,
+    examine_service,
+)
 from labkit.commands.unexpected import log_internal_error
 
 _OBJECTS_MAX = 200
 _T = TypeVar("_T")
 
 
-def explain_lab(namespace: str = "") -> Report:
+def explain_lab(
+    namespace: str = "",
+    selection: Selection | None = None,  # AMBIENT
+) -> Report:
     """Return what is wrong in the lab, or in one namespace. Raises LabkitError."""
-    with Facts() as facts:
+    with Facts(selection) as facts:
         if namespace and not find_keys(facts, f"namespace/{namespace}", ""):
             raise NotFound(f"there is no namespace {namespace}", hint="kubectl get namespaces")
         whole = "the lab" if facts.engine.lab_node else "the selected engine"
@@ -52,9 +71,9 @@ def explain_lab(namespace: str = "") -> Report:
     return report
 
 
-def explain_name(name: str, namespace: str = "") -> Report:
+def explain_name(name: str, namespace: str, selection: Selection) -> Report:
     """Return what is wrong with the objects of that name. Raises NotFound, or LabkitError."""
-    with Facts() as facts:
+    with Facts(selection) as facts:
         keys = find_keys(facts, name, namespace)
         report = Report(name)
         if not keys and not namespace and facts.blind_spots:
@@ -62,7 +81,7 @@ def explain_name(name: str, namespace: str = "") -> Report:
             report.unexamined += facts.blind_spots
             keys = [MACHINES]
         if not keys:
-            names = {subject.name for subject in subjects(facts)} - {name}
+            names = {item.name for item in names_in(facts)} - {name}
             similar = get_close_matches(name.rpartition("/")[2], names, n=1)
             where = f" in the namespace {namespace}" if namespace else ""
             raise NotFound(
@@ -73,14 +92,16 @@ def explain_name(name: str, namespace: str = "") -> Report:
     return report
 
 
-def explain_connection(source: str, to: Destination, namespace: str = "") -> Report:
+def explain_connection(
+    source: str, to: Destination, namespace: str, selection: Selection
+) -> Report:
     """Return a connection's hops, and what is wrong behind them. Raises LabkitError."""
     requested_s = time.time() if to.scheme else 0
-    path = diagnose(source, to, namespace=namespace)
+    path = diagnose(source, to, namespace=namespace, selection=selection)
     report = Report(f"what is behind {to}", connection=path)
     if source != BROWSER and not to.scheme and path.failure is None:
         return report
-    with Facts() as facts:  # read again, for what the request has caused
+    with Facts(selection) as facts:  # read again, for what the request has caused
         context = Context(facts, path.failure is None, requested_s, path.status)
         keys = path.targets
         if not keys and source == BROWSER and path.failure and path.failure.name == "name":
@@ -100,26 +121,32 @@ def examine_alone(context: Context, subject: Subject) -> list[Finding]:
 class _Examination(NamedTuple):
     """The two independent looks at an object: the rules, and the comparison of its state."""
 
-    title: str
+    subject: Subject
     look_for_causes: Callable[[], Section]
     compare: Callable[[], Iterable[Difference]]
 
+    @property
+    def title(self) -> str:
+        return NODES.name if self.subject == NODES else f"{self.subject.kind} {self.subject.name}"
+
 
 def _add_differences(
-    section: Section, differences: Iterable[Difference], *, has_faulty_need: bool
+    section: Section, subject: Subject, differences: Iterable[Difference], *, has_faulty_need: bool
 ) -> None:
     """Add the differences for which the rules have found no cause, and the effects of the others.
 
     Afterwards, an object that differs has a fault, needs one that has, or is marked as unsettled.
     """
     has_fault = any(finding.is_fault for finding in section.findings)
-    is_unsettled = any(finding.is_unsettled for finding in section.findings)
+    is_unsettled = any(finding.severity is Severity.UNSETTLED for finding in section.findings)
     for difference in differences:
         is_explained = has_fault or (is_unsettled and difference.is_converging)
         if difference.is_effect or not is_explained:
-            section.findings.append(difference.finding)
+            section.findings.append(difference.finding_on(subject))
     if has_fault or has_faulty_need:  # waiting will not help
-        section.findings = [item._replace(is_unsettled=False) for item in section.findings]
+        for index, finding in enumerate(section.findings):
+            if finding.severity is Severity.UNSETTLED:
+                section.findings[index] = replace(finding, severity=Severity.NOTE)
 
 
 class _Survey:
@@ -165,7 +192,9 @@ class _Survey:
         for need in section.needs if self._follows_needs else ():
             self._visit(need)
         has_faulty_need = not self._faulty.isdisjoint(section.needs)
-        _add_differences(section, differences or (), has_faulty_need=has_faulty_need)
+        _add_differences(
+            section, examination.subject, differences or (), has_faulty_need=has_faulty_need
+        )
         if has_faulty_need or any(finding.is_fault for finding in section.findings):
             self._faulty.add(key)
         self._report.sections.append(section)
@@ -187,11 +216,13 @@ class _Survey:
         context, engines = self._context, self._facts.engines
         if key == MACHINES:
             rules, compare = partial(examine_machines, context), partial(compare_swarm, context)
-            return _Examination("the nodes", rules, compare)
+            return _Examination(NODES, rules, compare)
         if key.startswith("project/"):
             name = key.partition("/")[2]
             rules = partial(examine_project, context, name)
-            return _Examination(f"project {name}", rules, partial(compare_project, context, name))
+            return _Examination(
+                Subject("project", name), rules, partial(compare_project, context, name)
+            )
         for container in engines.containers:
             if container.key == key:
                 return self._container_examination(container)
@@ -201,7 +232,7 @@ class _Survey:
                 identity = service.details["ID"], service.details["Version"]["Index"]
                 rules = partial(with_last_load, rules, f"service/{service.name}", *identity)
                 compare = partial(service_differences, engines, service)
-                return _Examination(f"service {service.name}", rules, compare)
+                return _Examination(service.subject, rules, compare)
         cluster = self._facts.whole_cluster
         obj = cluster.view.value(key) if cluster else None
         if cluster is None or obj is None:
@@ -216,7 +247,7 @@ class _Survey:
             identity = metadata.get("uid", ""), metadata.get("generation", 0)
             rules = partial(with_last_load, rules, f"deployment/{metadata['name']}", *identity)
         return _Examination(
-            f"{obj['kind']} {metadata['name']}",
+            Subject(obj["kind"], metadata["name"], metadata.get("namespace", "")),
             rules,
             partial(object_differences, cluster, obj),
         )
@@ -230,9 +261,9 @@ class _Survey:
             return container_differences(engines, container, was_stopped=was_stopped)
 
         if engines.nodes.status(container.node) != "running":
-            return _Examination(title, lambda: Section(title, needs=[MACHINES]), list)
+            return _Examination(container.subject, lambda: Section(title, needs=[MACHINES]), list)
         return _Examination(
-            title,
+            container.subject,
             partial(examine_container, context, container),
             compare,
         )
@@ -266,11 +297,15 @@ class _Survey:
         """Mask secrets, and drop what a hop, another object or another replica says already."""
         path, secrets = self._report.connection, self._context.secrets
         hop_texts = {hop.finding for hop in path.hops} if path else set()
-        shown: set[Finding] = set()  # with their commands, which tell namesakes apart
+        shown: set[Evidence] = set()  # with their commands, which tell namesakes apart
         patterns: dict[tuple[str, ...], Section] = {}
         for section in self._report.sections:
             name = section.title.split()[1]
-            texts = [text for item in section.findings for text in (item.text, *item.output[-1:])]
+            texts = [
+                text
+                for item in section.findings
+                for text in (item.text, *item.evidence.output[-1:])
+            ]
             words = (re.sub(r"\d+", "", text.replace(name, "")) for text in texts)
             first = patterns.setdefault((section.group, *words), section)
             if section.group and first is not section:
@@ -278,6 +313,6 @@ class _Survey:
                 section.findings = []
             findings, section.findings = section.findings, []
             for finding in findings:
-                if finding.text not in hop_texts and finding not in shown:
-                    shown.add(finding)
+                if finding.text not in hop_texts and finding.evidence not in shown:
+                    shown.add(finding.evidence)
                     section.findings.append(concealed(finding, secrets))

@@ -1,3 +1,4 @@
+# ruff: noqa: E501  (one sentence per row reads best unbroken)
 """The examination of a Swarm service, and of the lab's nodes."""
 
 from __future__ import annotations
@@ -7,9 +8,17 @@ import time
 from collections.abc import Iterator, Sequence
 
 from labkit.base.types import Json
-from labkit.client.diagnosis.docker_facts import Engines, Service, docker_command
+from labkit.client.diagnosis.docker_facts import Container, Engines, Service, docker_command
+from labkit.client.diagnosis.docker_finding_kinds import DockerKind
 from labkit.client.diagnosis.docker_ports import reach_tasks
-from labkit.client.diagnosis.findings import Finding, Section, doubt, note, quoted, unix_time
+from labkit.client.diagnosis.findings import (
+    Finding,
+    Section,
+    Severity,
+    Subject,
+    quoted,
+    unix_time,
+)
 from labkit.client.diagnosis.health import (
     ENDED_TASK_STATES,
     Difference,
@@ -23,12 +32,27 @@ from labkit.client.diagnosis.health import (
     swarm_differences,
     wanted_replicas,
 )
+from labkit.client.diagnosis.health_checks import describe_check
 from labkit.client.diagnosis.model import BROWSER, Destination, Diagnosis, listed
-from labkit.commands.advice.swarm import explain_task
+from labkit.client.diagnosis.patterns import first_match
+from labkit.client.diagnosis.processes import Process, explain_failure
+from labkit.commands.explain.containers import failure_findings
 from labkit.commands.explain.context import Context
+from labkit.commands.explain.observation import Observation
 
 MACHINES = "machines/"
+NODES = Subject("nodes", "the nodes")
 _TASKS_MAX, _LOOP_S = 3, 30
+_TASK_ID = "com.docker.swarm.task.id"
+_TASK_ERRORS = (
+    (r"scheduling constraints not satisfied", "no available node meets its constraints: `%docker node update --label-add KEY=VALUE NODE` adds a label, and `service update --constraint-rm` drops a constraint"),
+    (r"insufficient resources", "it reserves more CPU or memory than any node has left: lower the reservation"),
+    (r"host-mode port already in use", "a port in host mode allows one task on each node: use fewer replicas, or the routing mesh"),
+    (r"max replicas per node", "it has more replicas than its limit for each node allows"),
+    (r"no suitable node \(\d+ nodes? not available", "every node is drained, paused or down: `%docker node update --availability active NODE`"),
+    (r"(?:No such image:|cannot pull|pull access denied for) ([^\s,]*[^\s,:])", "its node neither has nor can pull {0}. Each node has its own images: check the name, and push an image of yours to a registry"),
+    (r"bind source path does not exist: (\S+)", "a bind mount’s source must exist on the task’s node, and {0} does not"),
+)  # fmt: skip
 
 
 def examine_machines(context: Context) -> Section:
@@ -39,24 +63,32 @@ def examine_machines(context: Context) -> Section:
     command = f"{engines.manager} node ls" if has_swarm else "kubectl get nodes"
     for name, row in rows.items():
         if row["status"] != "running":
-            section.findings.append(Finding(f"node {name} is {row['status']}", command))
-        elif row["is_manager"] and context.facts.is_locked(name):
-            text = (
-                f"manager {name} is locked, and takes no part in the swarm until "
-                f"`{docker_command(name)} swarm unlock` gives it the unlock key"
+            text = f"node {name} is {row['status']}"
+            section.findings.append(
+                Subject("node", name).fault(DockerKind.NODE_DOWN, text, command)
             )
-            section.findings.append(Finding(text, f"{docker_command(name)} info"))
+        elif row["is_manager"] and context.facts.is_locked(name):
+            finding = Subject("node", name).fault(
+                DockerKind.LOCKED_MANAGER,
+                f"manager {name} is locked, and takes no part in the swarm until it gets the unlock key",
+                f"{docker_command(name)} info",
+                next_command=f"{docker_command(name)} swarm unlock",
+            )
+            section.findings.append(finding)
     if has_swarm and engines.is_swarm_unseen:
         section.findings += _departed_managers(context)
     for is_cut, fault in ((True, "a partition cuts"), (False, "loss or delay was injected into")):
         links = [link for link in engines.nodes.links if bool(link["cut"]) == is_cut]
         if pairs := [" – ".join(sorted((link["from"], link["to"]))) for link in links]:
-            section.findings.append(Finding(f"{fault} the links {listed(pairs)}", command))
+            text = f"{fault} the links {listed(pairs)}"
+            section.findings.append(NODES.fault(DockerKind.FAULTY_LINK, text, command))
     for node in swarm_nodes(context):
         name = node.get("Description", {}).get("Hostname", node["ID"])
         if node["Spec"]["Availability"] != "active":
             text = f"the swarm gives {name} no new tasks: {node['Spec']['Availability']}"
-            section.findings.append(note(text, command))
+            section.findings.append(
+                Subject("node", name).note(DockerKind.NODE_UNAVAILABLE, text, command)
+            )
     return section
 
 
@@ -82,7 +114,7 @@ def _departed_managers(context: Context) -> Iterator[Finding]:
             f". No node can join without a quorum: `{engines.manager} swarm init "
             f"--force-new-cluster` makes {manager} the only manager, and keeps the services"
         )
-    yield Finding(text, f"{engines.manager} info")
+    yield NODES.fault(DockerKind.DEPARTED_MANAGER, text, f"{engines.manager} info")
 
 
 def swarm_nodes(context: Context) -> list[Json]:
@@ -110,42 +142,79 @@ def examine_service(context: Context, service: Service) -> Section:
     tasks = running[:_TASKS_MAX]
     if failed := _failed_task(engines, service):
         tasks = [failed, *tasks]
-        section.findings.append(Finding(_describe_failure(context, service, failed), command))
+        section.findings.append(_failure_finding(context, service, failed))
     if completed_tasks(service) and not is_job(service):
         text = (
             f"{service.name} runs {len(running)} of {wanted_replicas(service)} tasks: its command "
             "has ended without an error, and its restart condition, "
             f"{restart_policy(service)['Condition']}, starts no new task for that"
         )
-        section.findings.append(doubt(text, command))
+        section.findings.append(service.subject.doubt(DockerKind.NO_TASKS, text, command))
     elif not (failed or current or is_job(service)):
         if "Global" in spec["Mode"]:
             text = f"{service.name} is global, and no active node meets its constraints"
-            section.findings.append(doubt(text, command))
+            section.findings.append(service.subject.doubt(DockerKind.NO_TASKS, text, command))
         elif not spec["Mode"]["Replicated"].get("Replicas"):
-            section.findings.append(note(f"{service.name} is scaled to 0 replicas", command))
+            text = f"{service.name} is scaled to 0 replicas"
+            section.findings.append(service.subject.note(DockerKind.NO_TASKS, text, command))
     section.findings += _ports(engines, service) if running else ()
     section.findings += _local_volumes(service, running, command)
     identifiers = {task["ID"] for task in tasks if "unhealthy" not in task["Status"].get("Err", "")}
     identifiers.update(task["ID"] for task in current if task["Status"]["State"] == "starting")
     for container in engines.containers:
-        if (
-            container.label("com.docker.swarm.task.id") in identifiers
-            and container.state != "created"
-        ):
+        if container.label(_TASK_ID) in identifiers and container.state != "created":
             section.needs.append(container.key)
     return section
 
 
-def _describe_failure(context: Context, service: Service, task: Json) -> str:
+def task_failure(context: Context, name: str) -> Iterator[Finding]:
+    """Yield the task that shows why a service lacks others, and then why its container exited."""
+    engines = context.facts.engines
+    for service in engines.services:
+        task = _failed_task(engines, service) if service.name == name else None
+        if task is None:
+            continue
+        yield _failure_finding(context, service, task)
+        container = _container_of(engines, task)
+        if container and _has_failed_itself(task):
+            yield from failure_findings(Observation(context, container))
+
+
+def _container_of(engines: Engines, task: Json) -> Container | None:
+    return next((item for item in engines.containers if item.label(_TASK_ID) == task["ID"]), None)
+
+
+def _has_failed_itself(task: Json) -> bool:
+    """Return whether a task's program has exited with an error, so that its container tells why."""
+    error = task["Status"].get("Err", "")
+    return "non-zero exit" in error and "unhealthy" not in error
+
+
+def _task_cause(context: Context, task: Json) -> str | None:
+    error = task["Status"].get("Err", "")
+    if task["Status"]["State"] == "complete":
+        return "its command ends without an error, but a service needs one that keeps running; for work that ends, use `--mode replicated-job`"
+    if "unhealthy" in error:
+        container = _container_of(context.facts.engines, task)
+        if container is None:
+            return "Swarm stopped it because its health check failed"
+        may_quote = Observation(context, container).may_quote
+        return (
+            f"Swarm stopped it because {describe_check(container.details, with_output=may_quote)}"
+        )
+    if _has_failed_itself(task):
+        return None
+    return first_match(_TASK_ERRORS, error) or explain_failure(Process((), error))
+
+
+def _failure_finding(context: Context, service: Service, task: Json) -> Finding:
     """Return what has happened to a task, why, and the settings that have acted."""
     spec, status = service.details["Spec"], task["Status"]
     error, state = status.get("Err", ""), status["State"]
     text = f"a task of {service.name} {'has' if state == 'failed' else 'is'} {state}"
     text += f" with {quoted(error)}" if error else ""
-    if "non-zero exit" not in error or "unhealthy" in error:  # else its container tells why
-        cause = explain_task(task, service.name, context.engine(context.facts.engines.manager_node))
-        text += f": {cause}" if cause else ""
+    if cause := _task_cause(context, task):
+        text += f": {cause}"
     if "constraints" in error:
         text += f". Its constraints: {listed(task['Spec']['Placement']['Constraints'])}"
     if "unhealthy" in error:
@@ -164,7 +233,8 @@ def _describe_failure(context: Context, service: Service, task: Json) -> str:
             text += ". Its restart condition is none, so no task replaces it"
         elif 0 < policy.get("MaxAttempts", 0) <= attempts:
             text += f". Swarm has given up at `--restart-max-attempts {policy['MaxAttempts']}`"
-    return text
+    command = f"{context.facts.engines.manager} service ps --no-trunc {service.name}"
+    return service.subject.fault(DockerKind.FAILED_TASK, text, command)
 
 
 def _failed_task(engines: Engines, service: Service) -> Json | None:
@@ -225,7 +295,8 @@ def _ports(engines: Engines, service: Service) -> Iterator[Finding]:
             failures.append(path.failure)
     for hop in filter(None, failures):
         if hop.name != "node":  # the nodes have their own section
-            yield Finding(hop.finding, hop.command, all(failures))
+            severity = Severity.FAULT if all(failures) else Severity.NOTE
+            yield service.subject.finding(severity, DockerKind.DEAD_PORT, hop.finding, hop.command)
 
 
 def _local_volumes(service: Service, running: Sequence[Json], command: str) -> Iterator[Finding]:
@@ -233,7 +304,8 @@ def _local_volumes(service: Service, running: Sequence[Json], command: str) -> I
     for mount in service.details["Spec"]["TaskTemplate"]["ContainerSpec"].get("Mounts") or ():
         options = mount.get("VolumeOptions", {}).get("DriverConfig", {}).get("Options")
         if running and nodes[1:] and mount.get("Type") == "volume" and not options:
-            yield note(
+            yield service.subject.note(
+                DockerKind.LOCAL_VOLUME,
                 f"{service.name} has had tasks on {listed(nodes)}, and each node has its own "
                 f"volume for {mount['Target']}: data is not shared, and does not follow a task",
                 command,

@@ -10,6 +10,7 @@ from pathlib import Path
 from labkit.base.errors import LabkitError
 from labkit.base.files.text_files import read_text
 from labkit.client.diagnosis.findings import Finding
+from labkit.client.selection import Selection
 from labkit.lessons.outline.lesson import BLANK, Step
 from labkit.records.course.writefile_cell import parse_writefile
 
@@ -65,13 +66,19 @@ def keeping_file(step: Step, outdated: Sequence[Step]) -> Iterator[None]:
             Path(answer.name).write_bytes(content)
 
 
-def unapplied_files(step: Step, *, since_s: float = 0) -> list[Finding]:
+def unapplied_files(
+    step: Step, selection: Selection | None = None, *, since_s: float = 0
+) -> list[Finding]:
     """Return the differences between the files that a step applies and the objects that run."""
     from labkit.commands.unapplied.files import unapplied_by
 
     if BLANK in answer_from_file(step):  # the Editor button has written it, not the learner
         return []
-    return [item for line in commands_of(step) for item in unapplied_by(line, since_s=since_s)]
+    selection = selection or Selection.from_environment()  # AMBIENT
+    findings = []
+    for line in commands_of(step):
+        findings += unapplied_by(line, selection, since_s=since_s)
+    return findings
 
 
 def appended_by(source: str) -> list[str]:

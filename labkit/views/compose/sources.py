@@ -15,19 +15,17 @@ from labkit.base.errors import InvalidParameter, LabkitError, NotFound
 from labkit.base.types import Json, JsonDict
 from labkit.client.diagnosis.application import Connection, between_containers, between_pods
 from labkit.client.diagnosis.collect import Facts
+from labkit.client.diagnosis.diagnose import shown_failure
 from labkit.client.diagnosis.docker_facts import (
     COMPOSE_SERVICE,
     PROJECT,
     Container,
-    Engines,
     Service,
 )
-from labkit.client.diagnosis.practice import is_withheld
 from labkit.client.targets.source import PublicApiSource
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
-    from labkit.client.diagnosis.kube_facts import Cluster
 
 _MIN_AGE_S, _CPU_SHARE_DIVISOR = 2.0, 15
 
@@ -63,23 +61,26 @@ class ApplicationSource:
         keys = "containers", "networks", "kinds", "idle", "connections"
         data: JsonDict = {key: [] for key in keys}
         with Facts(
-            lab=None if isinstance(self._client, PublicApiSource) else self._client
+            self._client.selection,
+            lab=None if isinstance(self._client, PublicApiSource) else self._client,
         ) as facts:
             if self._namespace:
-                _add_namespace(data, facts.cluster, self._namespace)
+                _add_namespace(data, facts, self._namespace)
                 return data
             # The containers are drawn even if a node or a manager does not answer.
             with contextlib.suppress(LabkitError):
-                _add_projects(data, facts.engines, compose_ids)
+                _add_projects(data, facts, compose_ids)
                 stacks = {service.stack for service in facts.engines.services} - {""}
                 for stack in stacks.intersection(self._names or stacks):
-                    _add_stack(data, facts.engines, stack)
+                    _add_stack(data, facts, stack)
         return data
 
 
-def _add_connections(data: JsonDict, project: str, connections: Iterable[Connection]) -> None:
+def _add_connections(
+    data: JsonDict, facts: Facts, project: str, connections: Iterable[Connection]
+) -> None:
     for source, target, result, bypasses_ports in connections:
-        failure = None if is_withheld(result) else result.failure
+        failure = shown_failure(facts, result)
         title = f"{source or result.source} → {result.destination}"
         data["connections"].append(
             {
@@ -93,14 +94,15 @@ def _add_connections(data: JsonDict, project: str, connections: Iterable[Connect
         )
 
 
-def _add_projects(data: JsonDict, engines: Engines, identifiers: set[str]) -> None:
+def _add_projects(data: JsonDict, facts: Facts, identifiers: set[str]) -> None:
+    engines = facts.engines
     projects: dict[str, dict[str, list[Container]]] = {}
     for container in engines.containers:
         if container.id in identifiers and container.label("com.docker.compose.oneoff") != "True":
             members = projects.setdefault(container.label(PROJECT), {})
             members.setdefault(container.label(COMPOSE_SERVICE), []).append(container)
     for project, members in projects.items():
-        _add_connections(data, project, between_containers(engines, members))
+        _add_connections(data, facts, project, between_containers(engines, members))
 
 
 def _replica(project: str, service: str, name: str, **fields: Any) -> JsonDict:
@@ -111,7 +113,8 @@ def _replica(project: str, service: str, name: str, **fields: Any) -> JsonDict:
     return row | {"network_mode": "", **fields}
 
 
-def _add_stack(data: JsonDict, engines: Engines, stack: str) -> None:
+def _add_stack(data: JsonDict, facts: Facts, stack: str) -> None:
+    engines = facts.engines
     data["kinds"].append((stack, "Stack"))
     containers = {item.label("com.docker.swarm.task.id"): item for item in engines.containers}
     members, networks = {}, set[str]()
@@ -129,7 +132,7 @@ def _add_stack(data: JsonDict, engines: Engines, stack: str) -> None:
         key = name.removeprefix(f"{stack}_")
         row = {"id": name, "name": name, "key": key, "project": "" if key == name else stack}
         data["networks"].append(row | {"subnets": ["overlay"], "internal": False})
-    _add_connections(data, stack, between_containers(engines, members, stack))
+    _add_connections(data, facts, stack, between_containers(engines, members, stack))
 
 
 def _task(service: Service, task: Json, container: Container | None) -> JsonDict:
@@ -154,9 +157,10 @@ def _task(service: Service, task: Json, container: Container | None) -> JsonDict
     )
 
 
-def _add_namespace(data: JsonDict, cluster: Cluster | None, namespace: str) -> None:
+def _add_namespace(data: JsonDict, facts: Facts, namespace: str) -> None:
     from labkit.client.diagnosis.kube_facts import name_of, why_unready
 
+    cluster = facts.cluster
     if cluster is None:
         raise NotFound("no Kubernetes cluster is running", hint="%lab kube start")
     if cluster.view.get(f"namespaces/{namespace}") is None:
@@ -184,4 +188,4 @@ def _add_namespace(data: JsonDict, cluster: Cluster | None, namespace: str) -> N
                 "ports": ports.get(pod["metadata"]["uid"], {}),
             }
             data["containers"].append(_replica(namespace, name, name_of(pod), **fields))
-    _add_connections(data, namespace, between_pods(cluster, namespace, members))
+    _add_connections(data, facts, namespace, between_pods(cluster, namespace, members))

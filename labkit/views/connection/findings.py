@@ -6,11 +6,17 @@ import re
 from html import escape
 
 from labkit.base.output.sanitize import for_terminal
-from labkit.client.diagnosis.findings import Finding, Report, Section
+from labkit.client.diagnosis.findings import Finding, Report, Section, Severity
 from labkit.client.diagnosis.model import listed
 
 _RED, _GREY = "var(--jp-error-color1, #d32f2f)", "var(--jp-border-color1, #999)"
 _AMBER = "var(--jp-warn-color1, #f57c00)"
+_MARKS = {
+    Severity.FAULT: ("✗", _RED),
+    Severity.UNSETTLED: ("…", _AMBER),
+    Severity.DOUBT: ("?", _AMBER),
+    Severity.NOTE: ("•", _GREY),
+}
 
 
 def _headline(report: Report) -> str:
@@ -18,7 +24,7 @@ def _headline(report: Report) -> str:
         return f"Faults (✗) in {report.subject}, causes before their effects"
     if report.is_unsettled:
         return f"Still starting or changing (…) in {report.subject}: ask again in a few seconds"
-    if any(finding.is_doubt for finding in report.findings):
+    if any(finding.severity is Severity.DOUBT for finding in report.findings):
         return (
             f"Only the state of {report.subject} was compared, not what its programs answer or "
             "what you intend: check each open point (?)"
@@ -32,13 +38,8 @@ def _headline(report: Report) -> str:
     return f"{text}, unless one of these facts is unintended" if report.findings else text
 
 
-def _mark(finding: Finding) -> tuple[str, str]:
-    """Return a finding's sign and colour."""
-    if finding.is_fault:
-        return "✗", _RED
-    if finding.is_unsettled:
-        return "…", _AMBER
-    return ("?", _AMBER) if finding.is_doubt else ("•", _GREY)
+def _sentence(finding: Finding) -> str:
+    return f"{finding.text}: `{finding.next_command}`" if finding.next_command else finding.text
 
 
 def _sections(report: Report) -> list[Section]:
@@ -68,14 +69,17 @@ def findings_text(report: Report) -> str:
     for section in _sections(report):
         lines.append(_title(section))
         for finding in section.findings:
-            lines += [f"  {_mark(finding)[0]} {finding.text}", f"    $ {finding.command}"]
-            lines += [f"    │ {line}" for line in finding.output]
+            lines += [
+                f"  {_MARKS[finding.severity][0]} {_sentence(finding)}",
+                f"    $ {finding.evidence.command}",
+            ]
+            lines += [f"    │ {line}" for line in finding.evidence.output]
         lines.append("")
     return for_terminal("\n".join([*lines, *_footer(report)]).rstrip())
 
 
 def _output(finding: Finding) -> str:
-    lines = "<br>".join(map(escape, finding.output))
+    lines = "<br>".join(map(escape, finding.evidence.output))
     style = "margin:4px 0 2px;padding:4px 8px;white-space:pre-wrap;background:rgb(128 128 128/12%)"
     return lines and f'<pre style="{style}">{lines}</pre>'
 
@@ -85,11 +89,11 @@ def findings_html(report: Report) -> str:
     for section in _sections(report):
         parts.append(f'<div style="margin-top:10px"><b>{escape(_title(section))}</b></div>')
         for finding in section.findings:
-            sign, colour = _mark(finding)
-            sentence = re.sub(r"`([^`]+)`", r"<code>\1</code>", escape(finding.text))
+            sign, colour = _MARKS[finding.severity]
+            sentence = re.sub(r"`([^`]+)`", r"<code>\1</code>", escape(_sentence(finding)))
             parts.append(
                 f'<div style="border-left:3px solid {colour};margin:4px 0;padding:2px 10px">'
-                f"{sign} {sentence}<br><code>{escape(finding.command)}</code>"
+                f"{sign} {sentence}<br><code>{escape(finding.evidence.command)}</code>"
                 f"{_output(finding)}</div>"
             )
     parts += [

@@ -7,12 +7,13 @@ from html import escape
 from pathlib import Path
 
 from labkit.base.errors import Conflict, NotFound
-from labkit.client.diagnosis.practice import is_advice_paused
-from labkit.commands.advice.typed_line import closest
+from labkit.client.diagnosis.patterns import closest
+from labkit.client.selection import Selection
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.surface import Surface, Table
 from labkit.commands.terminal import TerminalSurface
+from labkit.records.help_policy import Help
 from labkit.views.common.style import read_css
 from labkit.views.source.listing import as_ansi, as_html, read_listing, upstream_text
 from labkit.views.source.steps import STEPS, SourceStep, spoiler_warning
@@ -33,16 +34,22 @@ Topics: {", ".join(TOPICS[:6])},
 
 def main(argv: Sequence[str]) -> int:
     """Run `labkit source`."""
-    return run(argv, TerminalSurface(), "labkit source")
+    return run(argv, TerminalSurface(), "labkit source", Selection.from_environment())
 
 
-def run(args: Sequence[str], surface: Surface, program: str) -> int:
+def run(
+    args: Sequence[str],
+    surface: Surface,
+    program: str,
+    selection: Selection | None = None,  # AMBIENT
+) -> int:
     """Run the command under the name `program`. Raises LabkitError."""
     line = parse_command_line(program, TABLE, args, surface)
     if line is None:
         return 0
     flags, operands = line
-    if is_advice_paused():
+    selection = selection or Selection.from_environment()  # AMBIENT
+    if not selection.help.allows(Help.GENERAL):
         raise Conflict(
             f"{program} is not available during an exam", hint="run it again after the exam"
         )

@@ -6,17 +6,22 @@ from collections.abc import Iterable
 
 from labkit.base.errors import NotFound
 from labkit.base.types import JsonDict
-from labkit.client.diagnosis.practice import is_advice_paused
+from labkit.client.selection import Selection
+from labkit.records.help_policy import Help, HelpPolicy
 from labkit.views.source.listing import as_html, read_listing, upstream_text
 from labkit.views.source.steps import STEPS, spoiler_warning
 
 
-def panel_listings(names: Iterable[str]) -> dict[str, JsonDict]:
+def panel_listings(
+    names: Iterable[str],
+    policy: HelpPolicy | None = None,  # AMBIENT
+) -> dict[str, JsonDict]:
     """Return the listings of these steps by name, or none during an exam.
 
     They travel with the view, so that they open while the kernel is busy or gone.
     """
-    if is_advice_paused():
+    policy = policy or Selection.from_environment().help  # AMBIENT
+    if not policy.allows(Help.GENERAL):
         return {}
     listings = {}
     for name in dict.fromkeys(names):

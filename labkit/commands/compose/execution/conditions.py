@@ -41,7 +41,7 @@ def wait_for(
         for name in list(pending):
             details = client.json("GET", f"/containers/{name}/json")
             try:
-                status = _check_condition(wait, name, details)
+                status = _check_condition(client, wait, name, details)
             except CommandError:
                 if wait.required:
                     tell(f"Container {name}", "Error", FAILED)
@@ -52,13 +52,13 @@ def wait_for(
                 kind = WARNING if status == "Skipped" else DONE
                 tell(f"Container {name}", status, kind)
         if pending and until is not None and time.monotonic() > until:
-            raise CommandError(too_late, hint=last_probe(details))
+            raise CommandError(too_late, hint=last_probe(details, client))
         if pending and unwanted.wait(pause_s):
             return
         pause_s = min(pause_s * 1.5, _MAX_POLL_S)
 
 
-def _check_condition(wait: Wait, name: str, details: Any) -> str:
+def _check_condition(client: Client, wait: Wait, name: str, details: Any) -> str:
     """Return `Healthy`, `Exited` or `Started` if the condition is met, "" if it is pending."""
     state = details["State"]
     status, code = state.get("Status"), int(state.get("ExitCode") or 0)
@@ -78,7 +78,9 @@ def _check_condition(wait: Wait, name: str, details: Any) -> str:
             f"{prefix}container {name} exited ({code})", hint=f"see why: docker logs {name}"
         )
     if health == "unhealthy":
-        raise CommandError(f"{prefix}container {name} is unhealthy", hint=last_probe(details))
+        raise CommandError(
+            f"{prefix}container {name} is unhealthy", hint=last_probe(details, client)
+        )
     if health == "healthy":
         return "Healthy"
     if health == "none" and wait.condition == HEALTHY:
@@ -89,18 +91,11 @@ def _check_condition(wait: Wait, name: str, details: Any) -> str:
     return "Started" if health == "none" and status == "running" else ""
 
 
-def last_probe(found: Any) -> str | None:
+def last_probe(details: Any, client: Client) -> str | None:
     """Describe a container's last health check, unless it has none or finding that is the task."""
-    from labkit.client.diagnosis.practice import is_diagnosis_withheld
+    from labkit.client.diagnosis.health_checks import describe_check
+    from labkit.records.help_policy import Help
 
-    test = ((found.get("Config") or {}).get("Healthcheck") or {}).get("Test") or []
-    command = " ".join(map(str, test[1:] if test[:1] in (["CMD"], ["CMD-SHELL"]) else test))
-    if not command or is_diagnosis_withheld():
-        return None
-    log = ((found["State"].get("Health") or {}).get("Log")) or []
-    if not log:
-        return f"its health check `{command}` has not finished yet"
-    last = log[-1]
-    output = " ".join(str(last.get("Output") or "").split())
-    detail = f": {output[-300:]}" if output else " and no output"
-    return f"its last health check `{command}` exited with {last.get('ExitCode')}{detail}"
+    test = ((details.get("Config") or {}).get("Healthcheck") or {}).get("Test") or []
+    is_shown = test[1:] and client.selection.help.allows(Help.DIAGNOSIS)
+    return describe_check(details) if is_shown else None
