@@ -77,7 +77,7 @@ def _observed(
 
 
 def exit_advice(findings: Sequence[Finding], also: Collection[DockerKind] = ()) -> str | None:
-    """Return a container's exit after its cause. One without a cause must be of the kinds `also`."""
+    """Return a container's exit after its cause. Without one, it must be of the kinds `also`."""
     exits = [item for item in findings if item.kind in (*_EXPLAINED, *_UNEXPLAINED)]
     if not exits:
         return None

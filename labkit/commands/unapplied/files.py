@@ -1,6 +1,6 @@
 """The manifests, Compose files and Dockerfiles that differ from what runs, for Check and %explain.
 
-The next command of each finding is the one that applies the file. What cannot be read yields nothing.
+The next command of each finding applies the file. What cannot be read yields nothing.
 """
 
 from __future__ import annotations
