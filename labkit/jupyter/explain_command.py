@@ -102,7 +102,7 @@ def _counted(
         return _as_hint(report, incidents, surface, selection)
     # An incident's fault may show in an object with any name.
     if unsolved and policy.has_incident():
-        _count(unsolved[0], surface)
+        _count(unsolved[0], surface, selection)
         return report
     if policy.has_incident() or policy.is_practised(*texts):
         from labkit.practice.drills.cli import count_diagnosis
@@ -112,10 +112,11 @@ def _counted(
     return report
 
 
-def _count(incident: IncidentRecord, surface: Surface) -> None:
+def _count(incident: IncidentRecord, surface: Surface, selection: Selection) -> None:
     if not is_grading():
         # The count belongs to the course copy, and most incidents keep their files outside it.
-        count_hint(incident.exercise, EXPLAIN, directory=opened_exercise()[1])
+        directory = opened_exercise(selection.paths)[1]
+        count_hint(incident.exercise, EXPLAIN, directory=directory, paths=selection.paths)
     surface.out("In an incident, Explain counts as a hint. Hints cost no points.\n")
 
 
@@ -123,7 +124,7 @@ def _as_hint(
     report: Report, incidents: list[IncidentRecord], surface: Surface, selection: Selection
 ) -> Report | None:
     """Count a diagnosis of incidents as a hint. The first time, only say where to look."""
-    _count(incidents[0], surface)
+    _count(incidents[0], surface, selection)
     new = [incident for incident in incidents if not incident.was_explained]
     for incident in new:
         surface.out(f"Where to look at {incident.subjects[0]}: {incident.where_to_look}\n")
@@ -192,9 +193,10 @@ def run_in_terminal(argv: Sequence[str]) -> int:
         raise InvalidParameter(
             "the start of a container is drawn only in a notebook", hint="%explain docker run …"
         )
+    selection = Selection.from_environment()
     if "--help" not in argv:
-        resume_lesson()
-    result = explain(argv, surface, "labkit explain", Selection.from_environment())
+        resume_lesson(selection.paths)
+    result = explain(argv, surface, "labkit explain", selection)
     if result is not None:
         surface.out(f"{report_text(result)}\n")
     return int(result is not None and (result.has_fault or result.is_unsettled))

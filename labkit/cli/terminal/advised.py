@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
 from labkit.client.selection import Selection
 from labkit.commands.advice import OUTPUT_CHARACTERS_MAX
@@ -89,7 +88,7 @@ def run_docker(argv: Sequence[str], client: Client, cwd: Path) -> int:
     """Run `docker ARGV` on the standard streams, with a cell's advice if they are a terminal."""
     from labkit.commands.docker_cli import existing_names, main
 
-    resume_lesson()
+    resume_lesson(client.selection.paths)
     surface = _RecordingSurface(argv, client.selection)
     code = main(argv, client=client, surface=surface, cwd=cwd)
     advice, output = None, surface.output
@@ -116,20 +115,23 @@ def run_docker(argv: Sequence[str], client: Client, cwd: Path) -> int:
     return code
 
 
-def run_kubectl(argv: Sequence[str]) -> int:
+def run_kubectl(argv: Sequence[str], selection: Selection | None = None) -> int:
     """Run `kubectl ARGV` on the standard streams, with a cell's advice if they are a terminal."""
     from labkit.commands.kubectl import main
 
-    resume_lesson()
+    selection = selection or Selection.from_environment()  # AMBIENT
+    resume_lesson(selection.paths)
     start_lessons_cluster(["kubectl", *argv])
-    surface = _RecordingSurface(argv, Selection.from_environment())
-    code = main(argv, surface=surface, cwd=Path.cwd(), paths=LabPaths.from_environment())
-    wants_advice = surface.wants_advice(code) and not surface.hinted
-    surface.show_advice(_kubectl_advice(argv, code, surface.output) if wants_advice else None)
+    surface = _RecordingSurface(argv, selection)
+    code = main(argv, surface=surface, cwd=Path.cwd(), selection=selection)
+    advice = None
+    if surface.wants_advice(code) and not surface.hinted:
+        advice = _kubectl_advice(argv, code, surface.output, selection)
+    surface.show_advice(advice)
     return code
 
 
-def run_real_kubectl(program: str, line: CommandLine) -> int:
+def run_real_kubectl(program: str, line: CommandLine, selection: Selection | None = None) -> int:
     """Run an installed kubectl in a terminal, and then give the advice of labkit's own.
 
     Only its errors pass through this process. A successful query is repeated to find its hints.
@@ -137,34 +139,38 @@ def run_real_kubectl(program: str, line: CommandLine) -> int:
     from labkit.commands.kubectl.suggestions import hint_for_error
     from labkit.lessons.recording.capture import run_program
 
+    selection = selection or Selection.from_environment()  # AMBIENT
     argv = line.argv[1:]
-    surface = _RecordingSurface(argv, Selection.from_environment())
+    surface = _RecordingSurface(argv, selection)
     code = run_program([program, *argv], reads_input=line.reads_input, on_error=surface.err_bytes)
     output = surface.output
-    hint = hint_for_error(None, output) if code else None
+    hint = hint_for_error(None, output, selection) if code else None
     if not code and line.verb in ("get", "describe", "logs"):
-        repeated = _query([*argv, "--tail=40"] if line.verb == "logs" else argv)
+        repeated = _query([*argv, "--tail=40"] if line.verb == "logs" else argv, selection)
         output += repeated.stdout[-OUTPUT_CHARACTERS_MAX:]
         hint = next(iter(repeated.hints), None)
-    surface.show_advice(_kubectl_advice(argv, code, output) or hint)
+    surface.show_advice(_kubectl_advice(argv, code, output, selection) or hint)
     return code
 
 
-def _query(argv: Sequence[str]) -> BufferSurface:
+def _query(argv: Sequence[str], selection: Selection) -> BufferSurface:
     from labkit.commands.kubectl import main
 
     buffer = BufferSurface()
-    main(argv, surface=buffer, cwd=Path.cwd(), paths=LabPaths.from_environment())
+    main(argv, surface=buffer, cwd=Path.cwd(), selection=selection)
     return buffer
 
 
-def _kubectl_advice(argv: Sequence[str], code: int, output: str) -> str | None:
+def _kubectl_advice(
+    argv: Sequence[str], code: int, output: str, selection: Selection
+) -> str | None:
     from labkit.commands.kubectl.suggestions import advise_on_kubectl
 
     return advise_on_kubectl(
         shlex.join(argv),
         tuple(argv),
         output,
-        lambda query: _query(query).stdout,
+        lambda query: _query(query, selection).stdout,
+        selection,
         has_failed=bool(code),
     )

@@ -73,13 +73,6 @@ def with_load_notes(
     return section
 
 
-def with_last_load(
-    examine: Callable[[], Section], service: str, uid: str, generation: int
-) -> Section:
-    subject = Subject(*service.split("/", 1))  # AMBIENT
-    return with_load_notes(examine, Selection.from_environment(), subject, uid, generation)
-
-
 def load_notes(subject: Subject, load: LoadSummary, generation: int) -> Iterator[Finding]:
     """Yield a note for each avoidable loss. None is a fault: the workload may be healthy now."""
     when = f"in the load test {ago(load['ended_at'])}"

@@ -23,7 +23,7 @@ from labkit.commands.advice.compose import (
     advise_on_compose_line,
     remark_on_compose,
 )
-from labkit.commands.advice.remarks import remark
+from labkit.commands.advice.remarks import host_network, remark
 from labkit.commands.advice.state import (
     container_at,
     explain_exit,
@@ -52,7 +52,7 @@ from labkit.commands.advice.typed_line import (
 )
 from labkit.commands.compose.labels import SERVICE
 from labkit.commands.docker import COMMANDS
-from labkit.commands.docker.connection import config_override, select_client
+from labkit.commands.docker.connection import select_client
 from labkit.commands.explain import RuleGuard
 from labkit.commands.explain.exits import early_success
 from labkit.commands.grammar.flags import FlagError, parse_flags
@@ -134,8 +134,7 @@ def _evidence(argv: Sequence[str], connect: Callable[[], Client]) -> EngineEvide
 
     def select() -> Client:
         options, _ = parse_flags(COMMANDS.option_table, argv, interspersed=False)
-        with config_override(options, Path()):
-            return select_client(options, connect(), Path())
+        return select_client(options, connect(), Path())
 
     return EngineEvidence(select)
 
@@ -207,13 +206,16 @@ def remark_on_docker(
     line, engine = read_line(COMMANDS, "", argv), _evidence(argv, lambda: client)
     policy = client.selection.help
     with RuleGuard(), contextlib.suppress(FlagError):
+        if not policy.allows(Help.GENERAL):
+            return None
         if not policy.allows(Help.DIAGNOSIS):
-            return remark(argv, output, client) if policy.allows(Help.GENERAL) else None
+            return remark(argv, output) or host_network(argv, client)
         if _is_compose(line):
             return remark_on_compose(line.args[1:], engine)
         if line.verb == "image build":
             return remark_on_dockerfile(read_build(line, output, stdin, engine).dockerfile)
-        advice = remark(argv, output, client) or _not_running(line, _plain(output), engine)
+        advice = remark(argv, output) or host_network(argv, client)
+        advice = advice or _not_running(line, _plain(output), engine)
         advice = advice or _mounts_and_ports(line, engine) or _stale(line, engine)
         advice = advice or explain_ignored_env_file(line, output, engine)
         if not advice and line.verb in ("container stop", "container restart") and line.operands:

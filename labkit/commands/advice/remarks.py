@@ -20,14 +20,14 @@ _NETWORK = re.compile(r"\.Networks\.(\w+)")
 
 
 def remark(
-    words: Sequence[str], said: str, client: Client, environment: Mapping[str, str] = ENVIRONMENT
+    words: Sequence[str], said: str, environment: Mapping[str, str] = ENVIRONMENT
 ) -> str | None:
     """Return a hint for a successful command, or None. `said` is its last output."""
     if "<no value>" in said and "inspect" in words:
         return _no_value(" ".join(words))
     if any(word.startswith(("-e", "--env")) for word in words):
-        return _lost_variable(words, environment) or host_network(words, client)
-    return host_network(words, client) or _single_braces(words)
+        return _lost_variable(words, environment)
+    return _single_braces(words)
 
 
 def host_network(words: Sequence[str], client: Client) -> str | None:

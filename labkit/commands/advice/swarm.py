@@ -14,11 +14,11 @@ from labkit.client.diagnosis.docker_facts import STACK
 from labkit.client.diagnosis.docker_finding_kinds import DockerKind
 from labkit.client.diagnosis.engine_evidence import EngineEvidence
 from labkit.client.diagnosis.findings import Subject
-from labkit.client.diagnosis.patterns import first_match
+from labkit.client.diagnosis.patterns import closest, first_match
 from labkit.client.node_contexts import node_address, node_contexts
 from labkit.commands.advice.builds import read_start
 from labkit.commands.advice.state import exit_advice, findings_at, first_advice
-from labkit.commands.advice.typed_line import TypedLine, closest
+from labkit.commands.advice.typed_line import TypedLine
 from labkit.commands.docker.swarm.routing import managers_elsewhere
 from labkit.commands.explain.swarm import task_failure
 

@@ -24,7 +24,7 @@ from labkit.client.diagnosis.findings import (
     concealed,
 )
 from labkit.client.diagnosis.health import Difference, container_differences, service_differences
-from labkit.client.diagnosis.load_results import with_last_load
+from labkit.client.diagnosis.load_results import with_load_notes
 from labkit.client.diagnosis.model import BROWSER, Destination, listed
 from labkit.client.diagnosis.traffic import Traffic, container_traffic, pod_traffic
 from labkit.client.selection import Selection
@@ -230,7 +230,9 @@ class _Survey:
             if service.key == key:
                 rules = partial(examine_service, context, service)
                 identity = service.details["ID"], service.details["Version"]["Index"]
-                rules = partial(with_last_load, rules, f"service/{service.name}", *identity)
+                rules = partial(
+                    with_load_notes, rules, self._facts.selection, service.subject, *identity
+                )
                 compare = partial(service_differences, engines, service)
                 return _Examination(service.subject, rules, compare)
         cluster = self._facts.whole_cluster
@@ -243,14 +245,11 @@ class _Survey:
         if cluster.unreadable:
             self._report.unexamined.append(f"{listed(cluster.unreadable)}, which cannot be listed")
         rules, metadata = partial(examine_object, context, cluster, key), obj["metadata"]
+        subject = Subject(obj["kind"], metadata["name"], metadata.get("namespace", ""))
         if obj["kind"] == "Deployment":
             identity = metadata.get("uid", ""), metadata.get("generation", 0)
-            rules = partial(with_last_load, rules, f"deployment/{metadata['name']}", *identity)
-        return _Examination(
-            Subject(obj["kind"], metadata["name"], metadata.get("namespace", "")),
-            rules,
-            partial(object_differences, cluster, obj),
-        )
+            rules = partial(with_load_notes, rules, self._facts.selection, subject, *identity)
+        return _Examination(subject, rules, partial(object_differences, cluster, obj))
 
     def _container_examination(self, container: Container) -> _Examination:
         context, title = self._context, f"container {container.title}"

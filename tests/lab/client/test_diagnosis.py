@@ -18,8 +18,9 @@ import pytest
 from labkit.base.polling import wait_until
 from labkit.client import Client, LabClient
 from labkit.client.diagnosis.diagnose import diagnose, failure_of
+from labkit.client.selection import Selection
 from labkit.commands.advice.docker import advise_on_docker
-from labkit.commands.advice.exam_mode import pause_advice, resume_advice
+from labkit.records.help_policy import pause_advice, resume_advice
 from labkit.views import render_static
 from tests.lab.conftest import Lab, private_lab
 
@@ -104,12 +105,13 @@ def test_advice_comes_from_the_state(command: str, output: str, advice: str | No
 def test_the_command_marks_the_first_failure_except_in_an_exam(lab: Lab) -> None:
     assert "client reaches web:80" in run(lab, "explain client web:80")
     assert "→ ✗ listener" in run(lab, "explain client shy:80", code=1)
-    pause_advice(2**40)
+    selection = Selection.from_environment()
+    pause_advice(selection.paths, 2**40)
     try:
         assert "during an exam" in run(lab, "explain client shy:80", code=1)
-        assert failure_of("client", "shy:80") is None
+        assert failure_of("client", "shy:80", selection=selection) is None
     finally:
-        resume_advice()
+        resume_advice(selection.paths)
 
 
 @pytest.mark.usefixtures("containers")

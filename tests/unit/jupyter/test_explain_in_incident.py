@@ -5,9 +5,10 @@ from dataclasses import replace
 import pytest
 
 from labkit.base.lab.paths import LabPaths
-from labkit.client.diagnosis.findings import Finding, Report, Section
-from labkit.client.diagnosis.practice import names_drill
+from labkit.client.diagnosis.docker_finding_kinds import DockerKind
+from labkit.client.diagnosis.findings import Report, Section, Subject
 from labkit.client.ownership.history import open_exercise
+from labkit.client.selection import Selection
 from labkit.commands.surface import BufferSurface
 from labkit.grading.handin.hint_counts import EXPLAIN, hint_counts
 from labkit.jupyter import explain_command
@@ -23,14 +24,24 @@ def ask(tmp_path, short_tmp, monkeypatch):
     monkeypatch.setenv("LABKIT_RUN", str(short_tmp / "run"))
     monkeypatch.delenv("KUBECONFIG", raising=False)
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(explain_command, "current_namespace", lambda: "default")
-    save_incident(INCIDENT)
+    monkeypatch.setattr(explain_command, "current_namespace", lambda _: "default")
+    save_incident(INCIDENT, LabPaths.from_environment())
 
     def explain(*names):
-        sections = [Section(name, [Finding("it has crashed", "docker ps")]) for name in names]
+        sections = [
+            Section(
+                name,
+                [
+                    Subject("container", name).fault(
+                        DockerKind.FAILED, "it has crashed", "docker ps"
+                    )
+                ],
+            )
+            for name in names
+        ]
         monkeypatch.setattr(explain_command, "_answer", lambda *_: Report("the lab", sections))
         surface = BufferSurface()
-        report = explain_command.explain([], surface, "%explain")
+        report = explain_command.explain([], surface, "%explain", Selection.from_environment())
         return surface.stdout, report and [section.title for section in report.sections]
 
     return explain
@@ -51,19 +62,25 @@ def test_a_fault_that_no_container_shows_gets_no_bare_all_clear(ask):
 
 
 def test_a_repaired_incident_is_explained_like_anything_else(ask):
-    assert names_drill("bakery123-api")
-    save_incident(replace(INCIDENT, is_solved=True))
-    assert not names_drill("bakery123-api")
+    assert Selection.from_environment().help.is_practised("bakery123-api")
+    save_incident(replace(INCIDENT, is_solved=True), LabPaths.from_environment())
+    assert not Selection.from_environment().help.is_practised("bakery123-api")
     assert ask("bakery123-api") == ("", ["bakery123-api"])
     assert hint_counts(LabPaths.from_environment(), "07-volumes") == {}
 
 
 def test_a_diagnosis_of_any_other_object_counts_too(ask, tmp_path, monkeypatch):
-    save_incident(replace(INCIDENT, is_built=True, parent=str(tmp_path)))
-    report = Report("a node", [Section("kube-1", [Finding("it is cordoned", "")])])
+    save_incident(
+        replace(INCIDENT, is_built=True, parent=str(tmp_path)), LabPaths.from_environment()
+    )
+    finding = Subject("node", "kube-1").fault(DockerKind.NODE_UNAVAILABLE, "it is cordoned", "")
+    report = Report("a node", [Section("kube-1", [finding])])
     monkeypatch.setattr(explain_command, "_answer", lambda *_: report)
-    assert explain_command.explain(["node/kube-1"], BufferSurface(), "%explain") is report
-    assert hint_counts(LabPaths.from_environment(), "07-volumes") == {EXPLAIN: 1}
+    selection = Selection.from_environment()
+    assert (
+        explain_command.explain(["node/kube-1"], BufferSurface(), "%explain", selection) is report
+    )
+    assert hint_counts(selection.paths, "07-volumes") == {EXPLAIN: 1}
 
 
 def test_the_count_goes_to_the_exercises_copy_from_any_directory(ask, tmp_path):

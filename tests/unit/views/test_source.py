@@ -12,17 +12,18 @@ import pytest
 
 from labkit.base.environment.trace_pages import recorded
 from labkit.base.errors import Conflict, NotFound
+from labkit.base.lab.paths import LabPaths
 from labkit.cluster.kube.scheduler.filters import FILTERS
 from labkit.cluster.kube.scheduler.scores import SCORES
 from labkit.cluster.raft import node as raft_node
 from labkit.cluster.raft_simulation import tour
 from labkit.cluster.raft_simulation.scenarios import play
-from labkit.commands.advice.exam_mode import pause_advice
 from labkit.commands.surface import BufferSurface
 from labkit.jupyter.magics.reasons import REASONS
 from labkit.lessons.checks.checks import load_checks
 from labkit.records.course.answers import record
 from labkit.records.course.check_scores import MARKS
+from labkit.records.help_policy import pause_advice
 from labkit.views.overlay.code import OVERLAY_STEPS
 from labkit.views.overlay.state import overlay_state
 from labkit.views.raft.code import RAFT_STEPS, RECEIVERS, SENDERS, TOUR_CODE
@@ -128,7 +129,7 @@ def test_the_stages_are_those_of_the_builds(build):
 
 
 def test_nothing_is_shown_during_an_exam():
-    pause_advice(int(time.time()) + 600)
+    pause_advice(LabPaths.from_environment(), int(time.time()) + 600)
     assert panel_listings(["surge"]) == {}
     with pytest.raises(Conflict, match="exam"):
         source("surge", "--spoil")

@@ -4,7 +4,8 @@ import string
 
 import pytest
 
-from labkit.client.diagnosis.findings import Finding, Report, Section
+from labkit.client.diagnosis.docker_finding_kinds import DockerKind
+from labkit.client.diagnosis.findings import Report, Section, Subject
 from labkit.client.diagnosis.logs import log_excerpt
 from labkit.views.connection.findings import findings_html, findings_text
 
@@ -84,7 +85,9 @@ def test_a_long_line_of_json_is_cut_between_its_fields():
 
 
 def test_a_logs_lines_stay_text_in_a_page_and_in_a_terminal():
-    finding = Finding("web exited", "docker logs web", output=("<b>a</b>", "\x1b]0;title\x07b"))
+    finding = Subject("container", "web").fault(
+        DockerKind.FAILED, "web exited", "docker logs web", output=("<b>a</b>", "\x1b]0;title\x07b")
+    )
     report = Report("web", [Section("container web", [finding])])
     assert "&lt;b&gt;a&lt;/b&gt;<br>" in findings_html(report)
     assert "$ docker logs web\n    │ <b>a</b>\n" in findings_text(report)

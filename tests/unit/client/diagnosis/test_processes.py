@@ -23,6 +23,11 @@ def test_chown_is_advised_only_for_a_file(output, remedies):
     assert [word for word in ("chown", "NET_ADMIN") if word in advice] == remedies
 
 
+@pytest.mark.parametrize("output", ["touch: /a: Permission denied", "bind: Permission denied"])
+def test_root_is_not_advised_where_less_will_do(output):
+    assert "root" not in explain_failure(Process(["sh"], output, user="1000", has_dockerfile=False))
+
+
 @pytest.mark.parametrize(
     "output",
     [

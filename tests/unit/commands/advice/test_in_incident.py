@@ -11,13 +11,14 @@ import pytest
 
 from labkit.base.errors import NotFound
 from labkit.client import Client
-from labkit.client.diagnosis.practice import set_unsolved_drill
+from labkit.client.selection import Selection
 from labkit.commands.advice.docker import advise_on_docker, remark_on_docker
 from labkit.commands.advice.kube_objects import hint_after_get
 from labkit.commands.advice.messages import advise_unasked
 from labkit.commands.compose.execution.conditions import last_probe
 from labkit.commands.kubectl.suggestions import advise_on_kubectl, hint_for_error
 from labkit.commands.surface import BufferSurface
+from labkit.records.help_policy import set_unsolved_drill
 from labkit.records.labs.drill_records import record_path
 from labkit.records.labs.incident_records import IncidentRecord, save_incident
 from tests.support.fake_lab import FakeLab
@@ -44,7 +45,14 @@ EXITED = {
     "Name": "/till",
     "Image": "sha256:1",
     "Config": {"Image": "busybox", "Cmd": ["run-4711"]},
-    "State": {"Status": "created", "Error": 'exec: "run-4711": executable file not found'},
+    "Path": "run-4711",
+    "Args": [],
+    "Mounts": [],
+    "State": {
+        "Status": "created",
+        "ExitCode": 127,
+        "Error": 'exec: "run-4711": executable file not found',
+    },
 }
 
 
@@ -54,7 +62,13 @@ def incident(tmp_path, lab_paths, monkeypatch):
     monkeypatch.setenv("LABKIT_HOME", str(lab_paths.home))
     monkeypatch.setenv("LABKIT_RUN", str(lab_paths.run))
     monkeypatch.chdir(tmp_path)
-    engine = FakeLab({"/(build/.+|images/.+|info|networks|services)": NotFound("page not found")})
+    engine = FakeLab(
+        {
+            "/(build/.+|images/.+|info|networks|services|containers/.+/logs)": NotFound(
+                "page not found"
+            )
+        }
+    )
     engine.on("GET", "/containers/till/json", EXITED)
     engine.on("GET", "/containers/json", [])
     with engine.serving(lab_paths.docker_socket):
@@ -63,11 +77,11 @@ def incident(tmp_path, lab_paths, monkeypatch):
 
 def docker(line, error=None):
     argv = tuple(shlex.split(line))
-    with closing(Client.from_environment()) as client:
+    with closing(Client.selected(Selection.from_environment())) as client:
         if error is None:
             return remark_on_docker(argv, "", client)
         advice = advise_on_docker(line, argv, error, lambda: client)
-    return advice or advise_unasked(error, lambda _: ["till"])
+    return advice or advise_unasked(error, lambda _: ["till"], client.selection.help)
 
 
 def kubectl(line, output, *, has_failed=True):
@@ -107,7 +121,7 @@ DIAGNOSES = {
     "start": (lambda: docker("start till", "Error: it failed"), "run-4711"),
     "docker logs": (lambda: docker("logs till"), "run-4711"),
     "message": (lambda: docker("exec till id", "Error: Container till is paused"), "unpause"),
-    "health check": (lambda: last_probe(HEALTH), "4711"),
+    "health check": (lambda: last_probe(HEALTH, Client(Selection.from_environment())), "4711"),
 }
 TYPING_MISTAKES = {
     "command": (lambda: docker("lgos till", "docker: unknown command: docker lgos"), "logs"),
@@ -149,7 +163,7 @@ def test_practice_on_a_variant_is_an_incident_too(lab_paths):
     path = record_path(lab_paths, "bakery123")
     path.parent.mkdir(parents=True)
     path.write_text(json.dumps({"boot": "", "carriers": {}, "is_incident": True}))
-    set_unsolved_drill("bakery123")
+    set_unsolved_drill(lab_paths, "bakery123")
     assert docker("logs till") is None
-    set_unsolved_drill("")
+    set_unsolved_drill(lab_paths, "")
     assert "run-4711" in docker("logs till")

@@ -18,3 +18,4 @@ def test_an_edited_env_file_is_reported_without_its_values(tmp_path, line, expec
     (finding,) = changed_env_files(Container(details, "default"), record)
     assert expected in finding.text
     assert "hunter2" not in finding.text
+    assert "printenv" not in finding.evidence.command

@@ -1,15 +1,18 @@
 """Advice that depends on the typed line and on the lab's state."""
 
 import shlex
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 from IPython.core.error import UsageError
 
 from labkit.base.errors import CommandError
+from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.commands.advice.cells import advise_on_cell
 from labkit.commands.advice.docker import _evidence, _mounts_and_ports, advise_on_docker
-from labkit.commands.advice.remarks import remark
+from labkit.commands.advice.remarks import host_network
 from labkit.commands.advice.typed_line import read_line
 from labkit.commands.docker import COMMANDS as DOCKER_COMMANDS
 from labkit.commands.kubectl.suggestions import advise_on_kubectl
@@ -24,6 +27,8 @@ LISTINGS = {
     "/containers/brief/json": {
         "Id": "b",
         "Name": "/brief",
+        "Config": {},
+        "Mounts": [],
         "State": {"Status": "exited", "ExitCode": 130},
     },
     "/images/json": [{"RepoTags": ["busybox:latest"]}, {"RepoTags": ["shop:1"]}],
@@ -35,6 +40,7 @@ ENGINE = SimpleNamespace(
     request=lambda _, path, **__: SimpleNamespace(json=lambda: LISTINGS.get(path)),
     json=lambda *_, **__: [],
     lab_node="",
+    selection=Selection(LabPaths(Path("/nonexistent/home"), Path("/nonexistent/run"))),
     stream=lambda *_, **__: EVENTS,
 )
 NOT_FOUND = 'exec: "{}": executable file not found in $PATH'
@@ -100,6 +106,13 @@ def kubectl_advice(line, error):
         ("build -", "Step 2/2 : RUN sudo ls\n/bin/sh: 1: sudo: not found", "leave `sudo` out"),
         ("network connect web back", "No such container: back", "connect back web"),
         ("exec brief ls", "container 53ce5cd0d026 is not running", "asked for a kill"),
+        (
+            "rename brief web",
+            'name "/web" is already in use by container',
+            "`%docker rename web NAME`",
+        ),
+        ("node update --env A=1 a", "unknown flag: --env", "--help"),
+        ("build -e A=1 .", "unknown shorthand flag: 'e' in -e", "a password needs `--secret`"),
         ("run web", "pull access denied for web, repository", "`%docker exec web"),
         ("run brief", "cannot pull brief: offline", "`%docker start brief`"),
         ("rm busybox", "No such container: busybox", "`%docker rmi busybox`"),
@@ -236,10 +249,10 @@ def test_a_shell_line_in_a_cell_does_not_wait_for_input(monkeypatch):
     assert "%docker" in raised.value.hint
 
 
-def test_a_server_on_the_host_network_is_located(monkeypatch):
-    monkeypatch.delenv("DOCKER_HOST")
-    assert "%host curl" in remark(["run", "-d", "--network", "host", "nginx"], "")
-    assert remark(["run", "--network", "host", "busybox", "ls"], "") is None
+def test_a_server_on_the_host_network_is_located():
+    lab_host = SimpleNamespace(lab_node="default")
+    assert "%host curl" in host_network(["run", "-d", "--network", "host", "nginx"], lab_host)
+    assert host_network(["run", "--network", "host", "busybox", "ls"], lab_host) is None
 
 
 def test_the_magic_runs_a_shell_line_that_asks_a_question(shell, docker):
