@@ -37,7 +37,7 @@ _MESSAGES = (
     (r"nodePort: Forbidden", "`nodePort` needs `type: NodePort` in the Service’s spec"),
     (r'restartPolicy: .*values: "OnFailure", "Never"', "a Job’s Pods must be able to end: set `restartPolicy: Never` or `OnFailure` in the template’s spec"),
     (r'(?m)restartPolicy: .*supported values: "Always"$', "this controller keeps its Pods running: remove `restartPolicy`, or use a Job for work that ends"),
-    (r"pod updates may not change", "most of a Pod’s spec is fixed: delete the Pod, whose files outside persistent volumes go with it, and create it again; or use a Deployment, which does that for you"),
+    (r"pod updates may not change", "most of a Pod’s spec is fixed: delete the Pod and create it again, which loses its files outside persistent volumes; or use a Deployment, which does that for you"),
     (r"(spec\S*): (?:Invalid value|Forbidden): .*is immutable", "{0} cannot change after creation: restore its value, or create a new object"),
     (r"schedule: Invalid value", "a schedule has five fields (minute, hour, day, month, weekday), as in `\"*/5 * * * *\"`"),
     (r"ports\[\d+\]\.name: Required", "with several ports, each needs a `name`"),
