@@ -100,7 +100,7 @@ def _image_summary(images: Sequence[Json], size: int) -> dict[str, str]:
     active = [image for image in images if image.get("Containers", 0) > 0]
     used = 0
     for image in active:
-        if _UNMEASURED not in (image["Size"], image["SharedSize"]):
+        if image["Size"] != _UNMEASURED and image["SharedSize"] != _UNMEASURED:
             used += int(image["Size"]) - int(image["SharedSize"])
     return _summary_row(
         "Images", total=len(images), active=len(active), size=size, free=size - used
