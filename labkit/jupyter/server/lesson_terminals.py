@@ -33,6 +33,7 @@ eval "$(command labkit env --builtin "$LABKIT_LAB")"
 [ -z "${LABKIT_DEFAULTS_TO_LAB-}" ] || for _labkit_name in docker kubectl helm; do
     unalias $_labkit_name 2>/dev/null && echo "Set aside for this lesson: the alias $_labkit_name."
 done
+[ -z "${LABKIT_CONFINED-}" ] || export DOCKER_HOST= DOCKER_CONTEXT=default KUBECONFIG=
 [ -z "${LABKIT_IN_PROJECT-}" ] || eval "$(command labkit project shell)"
 """
 # A cell may set a variable after the prompt was drawn, so this runs just before each command.
@@ -103,6 +104,7 @@ for _labkit_name in docker kubectl helm
         echo "Set aside for this lesson: the alias $_labkit_name."
     end
 end
+set -q LABKIT_CONFINED; and export DOCKER_HOST= DOCKER_CONTEXT=default KUBECONFIG=
 set -q LABKIT_IN_PROJECT
 and command labkit project shell --shell fish | source
 command labkit completion fish | source
@@ -136,12 +138,15 @@ def start_in_lessons(manager: Any, root: Path, scripts: Path, *, only_named: boo
         except LabkitError as error:
             raise web.HTTPError(404, error.message) from error
         environment = {**variables, **(lab.environment() if lab else {}), LAB_VARIABLE: name}
-        if str(options.get("name")).startswith(PROJECT_TERMINAL):
+        terminal = str(options.get("name"))
+        if terminal.startswith(PROJECT_TERMINAL):
             environment["LABKIT_IN_PROJECT"] = "1"
-        elif str(options.get("name")).startswith(_TOUR_TERMINAL):
+        elif terminal.startswith(_TOUR_TERMINAL):
             separate = paths.separate
             environment.update(LABKIT_HOME=str(separate.home), LABKIT_RUN=str(separate.run))
-            environment.update(DOCKER_HOST="", DOCKER_CONTEXT="default", KUBECONFIG="")
+            environment["LABKIT_CONFINED"] = "1"
+        elif terminal.startswith(f"{terminal_name(OWN)}__"):  # Shell, of a row in the panel
+            environment["LABKIT_CONFINED"] = "1"
         environment.update(options.get("extra_env") or {})
         options.update(cwd=str(directory), shell_command=command, extra_env=environment)
         return create(**options)

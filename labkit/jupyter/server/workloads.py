@@ -18,6 +18,7 @@ from labkit.base.types import JsonDict
 from labkit.client import ConnectFailed
 from labkit.client.engine_api import EngineApi, LabApi
 from labkit.client.lab_selection import OWN
+from labkit.client.node_contexts import lesson_context, selected_node
 from labkit.client.selection import Selection
 from labkit.client.targets.selection import DEFAULT_NODE
 from labkit.lessons.cells.upgrade import is_begun_in_personal_lab
@@ -71,14 +72,16 @@ def lesson_workloads(server: LabPaths, folder: Path, notebook: Path) -> JsonDict
     name, paths = find_lab(server, folder, notebook)
     if paths is None:
         return {"name": name, "state": "new", "groups": []}
+    state, groups = "running", []
     try:
         with closing(LabApi(Selection(paths), timeout_s=_TIMEOUT_S)) as lab:
             groups = [group for group in _groups(lab, paths) if group["rows"] or group["note"]]
     except ConnectFailed:
-        return {"name": name, "state": "stopped", "groups": []}
+        state = "stopped"
     except Unavailable:  # its socket accepts connections before the daemon answers
-        return {"name": name, "state": "busy", "groups": []}
-    return {"name": name, "state": "running", "groups": groups}
+        state = "busy"
+    directories = {"home": str(paths.home), "run": str(paths.run)}
+    return {"name": name, "paths": directories, "state": state, "groups": groups}
 
 
 def find_lab(server: LabPaths, folder: Path, notebook: Path) -> tuple[str, LabPaths | None]:
@@ -121,10 +124,11 @@ def _groups(lab: LabApi, paths: LabPaths) -> Iterator[JsonDict]:
         running.sort(key=lambda name: sum(link["from"] == name for link in inventory["links"]))
         yield _swarm_group(paths, running[:2])
     for name, node in nodes.items():
-        rows = [container_row(details, name) for details in node.get("containers", ())]
+        docker = _docker(paths, name)
+        rows = [_container_row(details, name, docker) for details in node.get("containers", ())]
         title = "Containers" if name == DEFAULT_NODE else f"Containers on {name}"
         note = "" if node["status"] == "running" else f"This node is {node['status']}."
-        yield _group(title, f"{_docker(name)} ps -a", rows, note)
+        yield _group(title, f"{docker} ps -a", rows, note)
     if inventory["has_cluster"]:
         try:
             yield from _kube_groups(lab)
@@ -134,20 +138,22 @@ def _groups(lab: LabApi, paths: LabPaths) -> Iterator[JsonDict]:
             yield _group("Pods", "kubectl get pods", [], note)
 
 
-def _docker(node: str) -> str:
-    return "docker" if node == DEFAULT_NODE else _line("docker --context", node)
+def _docker(paths: LabPaths, node: str) -> str:
+    """Return the command that reaches a node, also after `docker context use`."""
+    is_implied = node == DEFAULT_NODE and not (selected_node(paths) or lesson_context(paths))
+    return "docker" if is_implied else _line("docker --context", node)
 
 
-def container_row(details: JsonDict, node: str) -> WorkloadRow:
+def _container_row(details: JsonDict, node: str, docker: str) -> WorkloadRow:
     """Return the row for a container's inspect document."""
     name, config = details["Name"].lstrip("/"), details["Config"]
     row = WorkloadRow(name, *_container_state(details["State"]), config["Image"].partition("@")[0])
     is_running = details["State"]["Status"] == "running"
     labels = config.get("Labels") or {}
     row.offer_diagnosis(f"container/{name}")
-    row.offer("log", f"{_docker(node)} logs {_TAIL}", name)
+    row.offer("log", f"{docker} logs {_TAIL}", name)
     if is_running:
-        row.offer("shell", f"{_docker(node)} exec -it", name, "sh")
+        row.offer("shell", f"{docker} exec -it", name, "sh")
     if node != DEFAULT_NODE:
         row.offer("view", "%lab view namespaces", node)
     elif "com.docker.swarm.task.id" in labels:
@@ -193,12 +199,13 @@ def _swarm_group(paths: LabPaths, managers: list[str]) -> JsonDict:
             closing(EngineApi(Selection(paths), address, timeout_s=_TIMEOUT_S)) as engine,
         ):
             services = engine.json("GET", "/services", query={"status": True})
-            rows = [_swarm_row(service, node) for service in services]
-            return _group("Swarm services", f"{_docker(node)} service ls", rows)
+            docker = _docker(paths, node)
+            rows = [_swarm_row(service, docker) for service in services]
+            return _group("Swarm services", f"{docker} service ls", rows)
     return _group("Swarm services", "docker service ls", [], "No manager answers.")
 
 
-def _swarm_row(service: JsonDict, manager: str) -> WorkloadRow:
+def _swarm_row(service: JsonDict, docker: str) -> WorkloadRow:
     name, status = service["Spec"]["Name"], service["ServiceStatus"]
     running, desired = status["RunningTasks"], status["DesiredTasks"]
     image = service["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"].partition("@")[0]
@@ -206,7 +213,7 @@ def _swarm_row(service: JsonDict, manager: str) -> WorkloadRow:
         name, f"{running}/{desired}", "good" if running == desired else "waiting", image
     )
     row.offer_diagnosis(f"service/{name}")
-    row.offer("log", f"{_docker(manager)} service logs {_TAIL}", name)
+    row.offer("log", f"{docker} service logs {_TAIL}", name)
     row.offer("view", "%lab view cluster")
     for port in service.get("Endpoint", {}).get("Ports") or ():
         if port["Protocol"] == "tcp" and port.get("PublishedPort"):

@@ -31,6 +31,7 @@ _ATTRIBUTE = "_labkit_pipeline"
 class Slot(Enum):
     """The order of the stages, both before and after a cell. A slot holds at most one stage."""
 
+    PANEL = auto()  # it selects the lab that the course panel lists
     LESSON_LAB = auto()  # the others need a running lab
     NEW_KERNEL = auto()  # it may add any of the following
     EXAM = auto()  # it selects the task's lab

@@ -168,6 +168,13 @@ def test_a_drill_is_started_checked_and_ended(course, browser):
         student.confirm()
         student.button("End drill").wait_for(state="detached")
 
+        # The notebook is back in the personal lab, while the panel and the terminal are not.
+        student.type_in_terminal(
+            "docker run -d --name later busybox sh -c 'echo $((6*7))0; sleep 600'"
+        )
+        student.click("Log of later")
+        student.see_result("420")
+
 
 @pytest.mark.slow
 def test_a_chapter_by_keyboard_with_its_containers_and_its_place(course, browser):

@@ -340,8 +340,16 @@ export class Actions {
     }
   }
 
+  // Returns a kernel, and a function that runs code in the lab that the panel lists. See magics/panel_lab.py.
+  async #runner(panel, needsLesson, isForRow = false) {
+    const paths = this.course.path === panel.context.path && this.course.lab?.paths;
+    const listed = paths ? { labkitLab: { ...paths, is_for_row: isForRow } } : {};
+    const { kernel, run } = await this.#kernelFor(panel, needsLesson);
+    return { kernel, run: (code, metadata) => run(code, { ...metadata, ...listed }) };
+  }
+
   // Returns the lesson's kernel, or a spare one if that is busy and the command does not need it.
-  async #runner(panel, needsLesson) {
+  async #kernelFor(panel, needsLesson) {
     const { sessionContext } = panel;
     await sessionContext?.ready;
     const isBusy = () => !needsLesson && !this.starting && sessionContext?.session?.kernel?.status === "busy";
@@ -374,7 +382,7 @@ export class Actions {
     result.report("Running…");
     let status = "It did not run, because a cell before it failed. Try again.";
     try {
-      const { kernel, run } = await this.#runner(panel, options.needsLesson);
+      const { kernel, run } = await this.#runner(panel, options.needsLesson, options.isForRow);
       // A kernel drops the requests that wait behind a cell which fails.
       for (let attempt = 0; attempt < MAX_ABORTS && result.request === request; attempt++) {
         if (options.needsLesson && isRunning(panel)) result.report("A cell is running.", kernel, "Stop that cell");
@@ -643,13 +651,13 @@ export class Actions {
   }
 
   async page(name, { open, why }) {
-    const result = await this.show(`Page of ${name}`, open);
+    const result = await this.show(`Page of ${name}`, open, { isForRow: true });
     if (!result) return;
     const link = result.output.node.querySelector("[data-page]");
     // If the browser blocks the new tab, the link remains.
     if (link?.dataset.page === "ready") window.open(link.querySelector("a").href, "_blank", "noopener");
     else if (link?.dataset.page !== "warning" && why) {
-      const click = () => this.show(`Connection to ${name}`, why, { isLarge: true });
+      const click = () => this.show(`Connection to ${name}`, why, { isLarge: true, isForRow: true });
       const button = element("button.lkp-button.lkp-primary", { click, title: why }, "Find out why");
       const cost = this.course.lesson?.kind === "drill" ? " In a drill, the diagnosis counts as a hint." : "";
       result.note.append(`The page does not answer.${cost}`, button);

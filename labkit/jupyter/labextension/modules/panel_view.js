@@ -368,12 +368,13 @@ export class PanelView {
     const link = (label, line, click) =>
       line &&
       button("lkp-link", label, click, { title: line, "aria-label": `${label} of ${name}`, "data-key": name + line });
+    const show = (title, line, options) => this.act("show", title, line, { ...options, isForRow: true });
     const links = [
       ...pages.map((page) => link(pages[1] ? `Page ${page.port}` : "Page", page.open, this.act("page", name, page))),
-      link("Log", log, this.act("show", `Log of ${name}`, log, { showsEnd: true })),
+      link("Log", log, show(`Log of ${name}`, log, { showsEnd: true })),
       link("Shell", shell, this.act("terminal", shell)),
-      link("View", view, this.act("show", `View of ${name}`, view, { isLarge: true })),
-      link("Explain", explain, this.act("show", `Diagnosis of ${name}`, explain, { isLarge: true })),
+      link("View", view, show(`View of ${name}`, view, { isLarge: true })),
+      link("Explain", explain, show(`Diagnosis of ${name}`, explain, { isLarge: true })),
     ];
     return text(
       "div.lkp-workload",

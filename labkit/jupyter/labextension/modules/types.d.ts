@@ -84,6 +84,7 @@ export interface Lab {
   name?: string;
   state: "new" | "stopped" | "busy" | "running" | "unknown";
   message?: string;
+  paths?: { home: string; run: string };
   terminal?: string;
   has_begun?: boolean;
   incidents?: string[]; // the names of those that have been started
