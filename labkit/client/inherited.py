@@ -52,6 +52,7 @@ def for_lesson(
     context = config.get("currentContext")
     contexts = [f"the Docker context {context}"] if context and context != "default" else []
     has_engine = bool(contexts or engine) or os.path.exists(DEFAULT_SOCKET)
+    needs_lab = needs_lab or selection.is_isolated
     if not needs_lab and _keeps_engine(selection.paths, has_other_engine=has_engine):
         return selection.setting_aside(cluster, defaults_to_lab=False), ", ".join(cluster)
     settings = for_terminal(", ".join([*engine, *cluster, *contexts]))

@@ -43,12 +43,16 @@ TARGET_VARIABLES = (*ENGINE_VARIABLES, *CLUSTER_VARIABLES)
 IMPLICIT_HOST_VARIABLE = "LABKIT_IMPLICIT_HOST"
 IMPLICIT_KUBECONFIG_VARIABLE = "LABKIT_IMPLICIT_KUBECONFIG"
 LAB_ENGINE_VARIABLE = "LABKIT_DEFAULTS_TO_LAB"
+_ISOLATED_VARIABLE = "LABKIT_ISOLATED"
 _IMPLICIT = {"DOCKER_HOST": IMPLICIT_HOST_VARIABLE, "KUBECONFIG": IMPLICIT_KUBECONFIG_VARIABLE}
 # One may hold a token, and `labkit report` prints the variables that start with LABKIT_.
 _SAVED = {name: f"SET_ASIDE_{name}" for name in TARGET_VARIABLES}
 VARIABLES = (*TARGET_VARIABLES, *_SAVED.values(), *_IMPLICIT.values(), LAB_ENGINE_VARIABLE)
 """The variables that entering or leaving a lesson changes, apart from those of `proxy_bypass`."""
-_REPLACED = {*VARIABLES, "DOCKER_CONFIG", OWNER_VARIABLE, CHAPTER_VARIABLE, RUN_VARIABLE}
+_REPLACED = {
+    *(*VARIABLES, "DOCKER_CONFIG", _ISOLATED_VARIABLE),
+    *(OWNER_VARIABLE, CHAPTER_VARIABLE, RUN_VARIABLE),
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +69,8 @@ class Selection:
     """The CLUSTER_VARIABLES that the user has set."""
     is_in_lesson: bool = False
     """Whether other programs, such as Helm, are led to the lab unless the user says otherwise."""
+    is_isolated: bool = False
+    """Whether that lasts: no setting and no end of a lesson brings back the user's defaults."""
     set_aside: Mapping[str, str] = field(default_factory=dict, hash=False, repr=False)
     """The shell's TARGET_VARIABLES, which a lesson does not use."""
     chapter: str = ""
@@ -84,6 +90,7 @@ class Selection:
             engine=EngineSettings(chosen, defaults_to_lab=bool(variables.get(LAB_ENGINE_VARIABLE))),
             cluster=cluster,
             is_in_lesson=bool(variables.get(IMPLICIT_KUBECONFIG_VARIABLE)),
+            is_isolated=bool(variables.get(_ISOLATED_VARIABLE)),
             set_aside={name: variables[key] for name, key in _SAVED.items() if key in variables},
             chapter=variables.get(CHAPTER_VARIABLE, ""),
             owner=variables.get(OWNER_VARIABLE),
@@ -93,7 +100,7 @@ class Selection:
     @classmethod
     def isolated(cls, paths: LabPaths) -> Selection:
         """Return the selection of a lab that inherits no engine, context, cluster or owner."""
-        return cls(paths, EngineSettings(defaults_to_lab=True), is_in_lesson=True)
+        return cls(paths, EngineSettings(defaults_to_lab=True), is_in_lesson=True, is_isolated=True)
 
     def environment(self, base: Mapping[str, str] = ENVIRONMENT) -> dict[str, str]:
         """Return the environment of a child: `base`, with this selection instead of its own."""
@@ -113,6 +120,8 @@ class Selection:
                 variables |= dict.fromkeys(("DOCKER_HOST", IMPLICIT_HOST_VARIABLE), address)
         variables |= {**self.engine.variables, **self.cluster}
         variables |= {_SAVED[name]: value for name, value in self.set_aside.items()}
+        if self.is_isolated:
+            variables[_ISOLATED_VARIABLE] = "1"
         if self.chapter:
             variables[CHAPTER_VARIABLE] = self.chapter
         if self.owner is not None:
@@ -202,9 +211,15 @@ class Selection:
             set_aside={**self.set_aside, **{name: chosen[name] for name in names}},
         )
 
+    def confined(self) -> Selection:
+        """Return this selection with every client led to its lab host, and to the lab's cluster."""
+        lesson = self.without(TARGET_VARIABLES).setting_aside((), defaults_to_lab=True)
+        # This overrides `docker context use`, in the lab and in Docker's configuration.
+        return lesson.with_variables({"DOCKER_CONTEXT": "default"})
+
     def outside_lesson(self) -> Selection:
         """Undo `setting_aside`. A variable that the learner has set since then stays."""
-        if not self.is_in_lesson:
+        if self.is_isolated or not self.is_in_lesson:
             return self
         restored = self.with_variables({**self.set_aside, **self.engine.variables, **self.cluster})
         engine = replace(restored.engine, defaults_to_lab=False)

@@ -176,7 +176,8 @@ def _take(lab: BaseLab, name: str, own: Client) -> bool:
         with tempfile.TemporaryFile() as archive:
             process = _read_stored_image(own, "archive", name, archive.fileno())
             archive.seek(0)
-            return not process.returncode and lab.load(iter(lambda: archive.read(1 << 20), b""))
+            chunks = iter(lambda: archive.read(1 << 20), b"")
+            return not process.returncode and lab.load(chunks, own.selection.paths)
 
 
 def _read_stored_image(

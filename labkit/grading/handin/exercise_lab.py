@@ -11,7 +11,7 @@ from labkit.client import inherited
 from labkit.client.lab_selection import in_lesson_lab
 from labkit.client.lesson_labs import use
 from labkit.client.selection import Selection
-from labkit.lessons.cells.kernel_selection import publish
+from labkit.lessons.cells.kernel_selection import selecting
 from labkit.records.labs.labs import LessonLab, all_labs, is_enabled, lab_at
 
 
@@ -36,7 +36,5 @@ def exercise_lab(
             if not selection.is_in_lesson:
                 selection, _ = inherited.for_lesson(selection)
             use(lab)
-    try:
-        yield publish(selection)
-    finally:
-        publish(terminal)
+    with selecting(selection):
+        yield selection

@@ -93,7 +93,7 @@ def main(argv: Sequence[str]) -> int:
         print(json.dumps(asdict(outcome)))
         return 0
     with exercise_lab(terminal, directory) as selection:
-        history = ExerciseHistory(None, folder.name, path)
+        history = ExerciseHistory(None, folder.name, path, lab=selection.paths)
         outcome.warn_unless_current(history.has_run_since_saved())
         print(outcome.text(live or _check_lab(selection, folder, path), history.compare()[0]))
     return 0
@@ -117,7 +117,7 @@ def hand_in(selection: Selection, path: Path, exercise: Exercise) -> HandIn:
         with suppress(InvalidParameter):  # the grader reads older formats than we write
             work.notebook = with_record(work.notebook, exercise.judged_by)
     saved = work.notebook
-    history = ExerciseHistory(None, exercise.name, path)
+    history = ExerciseHistory(None, exercise.name, path, lab=selection.paths)
     work.notebook = history.with_restarts(saved)
     has_restarts = work.notebook != saved
     supplied = supplied_text(exercise, path.parent, selection.paths)

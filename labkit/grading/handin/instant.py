@@ -118,7 +118,7 @@ def check(
             record_mark(Path(), folder.name, "required", required.score, required.max_score)
     report = with_stop_losses(replace(report, level=level, target=world.target), selection.paths)
     return replace(
-        with_stuck_rollouts(report, world),
+        with_stuck_rollouts(report, world, selection.help),
         images=image_ids(world, _image_names(folder)),
         hidden_points=hidden_points(folder),
         edition=Editions(folder).own,

@@ -45,7 +45,7 @@ def with_kept_points(report: Report, paths: LabPaths) -> Report:
     passes: dict[str, Any] = {}
     with suppress(OSError, ValueError, TypeError):
         passes = dict(json.loads(path.read_bytes()))
-    facts = _facts(report.exercise) if boot["lost"] or boot["hand_made"] else {}
+    facts = _facts(report.exercise, paths) if boot["lost"] or boot["hand_made"] else {}
     unreported = upgrade_passes(passes, report, boot, lab.paths.home)
     results, titles, causes = list(report.results), [], set[str]()
     for index, result in enumerate(report.results):
@@ -73,10 +73,10 @@ def with_kept_points(report: Report, paths: LabPaths) -> Report:
     )
 
 
-def _facts(exercise: str) -> dict[str, str]:
+def _facts(exercise: str, paths: LabPaths) -> dict[str, str]:
     """Return a value for each answer and each object, which changes when the learner changes it."""
     facts = {f"answer {key}": repr(value) for key, value in answers_for(exercise).items()}
-    for item in selected_inventory().items.values():
+    for item in selected_inventory(paths).items.values():
         if not item.is_managed:
             facts[f"{item.kind} {item.name}"] = item.id + item.version
     return facts

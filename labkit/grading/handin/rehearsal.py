@@ -81,7 +81,7 @@ def rehearse(selection: Selection, path: Path, exercise: Exercise, seed: int | N
         )
     with original_exercise(exercise.folder) as original:
         work = collect_work(path, original)
-        history = ExerciseHistory(None, original.name, path.absolute())
+        history = ExerciseHistory(None, original.name, path.absolute(), lab=selection.paths)
         work.notebook = history.with_restarts(work.notebook)
         receipt = Attachment(RECEIPT_FILE, with_variants(Receipt(), path).encode())
         result, seed = grade_archive(selection, work.archive([receipt]), original, seed)
@@ -96,7 +96,7 @@ def grade_archive(
     """Grade a student's zip file. Return the result and its seed. Raises LabkitError."""
     with (
         tempfile.TemporaryDirectory(prefix="labkit-rehearsal-") as submissions,
-        shrinking_grader_store(),
+        shrinking_grader_store(selection.paths),
         open_grader(exercise, selection) as grader,
     ):
         Path(submissions, "you.zip").write_bytes(archive)

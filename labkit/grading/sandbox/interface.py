@@ -12,6 +12,7 @@ from typing import Any, ClassVar, Protocol, TypedDict
 
 from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import LabkitError, Unavailable
+from labkit.base.lab.paths import LabPaths
 from labkit.client import Client
 from labkit.client.engine_api import EngineApi
 from labkit.client.packages import cache_packages
@@ -148,11 +149,11 @@ class BaseLab(ABC):
     def take(self, reference: str, own: Client) -> bool:
         """Copy an image from the instructor's own lab. Raises LabkitError."""
         with own.open("GET", f"/images/{reference}/get") as saved:
-            return self.load(saved.chunks())
+            return self.load(saved.chunks(), own.selection.paths)
 
-    def load(self, archive: Iterator[bytes]) -> bool:
+    def load(self, archive: Iterator[bytes], own: LabPaths) -> bool:
         """Load the output of `docker save` and return whether that worked. Raises LabkitError."""
-        here = Client(f"unix://{self.sockets[0]}")
+        here = Client(Selection(own), f"unix://{self.sockets[0]}")
         try:
             messages = list(here.stream("POST", "/images/load", body=archive))
         finally:

@@ -34,6 +34,7 @@ class _Loaded:
         from labkit.jupyter.magics.exercise_setup import ExerciseSetup
         from labkit.jupyter.magics.kernel_lab import KernelLab
         from labkit.jupyter.magics.outdated_kernel import UpdateWatcher
+        from labkit.jupyter.magics.panel_lab import PanelLab
         from labkit.jupyter.magics.session import KernelSession
         from labkit.jupyter.magics.shell_escapes import ShellEscapes
         from labkit.practice.exam.cell_stage import ExamCells
@@ -44,6 +45,7 @@ class _Loaded:
         self.bare_lines = BareLines(shell)
         self.exercise_setup = ExerciseSetup(shell)
         self.kernel_lab = KernelLab(shell)
+        self.panel_lab = PanelLab(self.kernel_lab)
         self.update_watcher = UpdateWatcher(shell)
         self.matcher: Any = None
         self._shell = shell
@@ -129,6 +131,7 @@ def load_ipython_extension(ipython: InteractiveShell) -> None:
     loaded.shell_escapes.install()
     loaded.update_watcher.install()
     loaded.kernel_lab.install()
+    pipeline_of(ipython).add(loaded.panel_lab)
     loaded.matcher = completion.install(ipython, loaded.notebook)
     setattr(ipython, EXTENSION_ATTRIBUTE, loaded)
     # A grader that starts thousands of kernels needs a daemon only if a cell uses one.

@@ -14,8 +14,7 @@ from labkit.base.errors import Conflict, InvalidParameter, LabkitError, Unsuppor
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
 from labkit.client import ownership
-from labkit.client.inherited import for_lesson
-from labkit.client.selection import TARGET_VARIABLES, Selection
+from labkit.client.selection import Selection
 from labkit.jupyter.magics.line import NotebookKernel
 from labkit.jupyter.magics.session import CHAPTER_LABEL
 from labkit.jupyter.magics.surface import NotebookSurface
@@ -246,13 +245,13 @@ def separate(notebook: NotebookKernel, words: list[str], surface: NotebookSurfac
         return 0
     selection = notebook.selection
     if lab := lab_at(selection.paths):
-        notebook.selection = publish(_confined(selection))
+        notebook.selection = publish(selection.confined())
         surface.out(f"This notebook uses its own lab, {lab.name}, and no other engine.\n")
         return 0
     if not hasattr(notebook.shell, _BEFORE_SEPARATION):
         second = _prepare_second_lab(selection.paths)
         setattr(notebook.shell, _BEFORE_SEPARATION, selection)
-        selection = _confined(selection.in_lab(second))
+        selection = selection.in_lab(second).confined()
     notebook.selection = publish(replace(selection, chapter=""))
     notebook.ensure_lab()
     home = selection.paths.home
@@ -270,13 +269,6 @@ def _prepare_second_lab(paths: LabPaths) -> LabPaths:
     with contextlib.suppress(FileExistsError):  # progress belongs to the learner, not a lab
         (second.home / "answers").symlink_to(paths.home / "answers")
     return second
-
-
-def _confined(selection: Selection) -> Selection:
-    """Return a selection that leads every client to its lab, and to no other engine or cluster."""
-    lesson, _ = for_lesson(selection.without(TARGET_VARIABLES), needs_lab=True)
-    # It holds also if a chapter begins later, and is set to inherit Docker's current context.
-    return lesson.with_variables({"DOCKER_CONTEXT": "default"})
 
 
 def _end_separation(notebook: NotebookKernel, surface: NotebookSurface) -> None:

@@ -10,9 +10,8 @@ from pathlib import Path
 
 from labkit.base.lab.paths import LabPaths
 from labkit.client.lab_selection import current_name
-from labkit.client.selection import Selection
 from labkit.jupyter.magics.kernel_lab import KernelLab
-from labkit.lessons.cells.kernel_selection import publish, return_to
+from labkit.lessons.cells.kernel_selection import selecting
 from labkit.lessons.cells.pipeline import CellRun, Slot, Stage
 from labkit.records.course.course_panel import LISTED_LAB
 from labkit.records.labs.labs import PRACTICE
@@ -32,8 +31,7 @@ class PanelLab(Stage):
         paths, selection = LabPaths(Path(listed["home"]), Path(listed["run"])), cell.selection
         if listed["is_for_row"]:
             # A look at one object leaves the notebook where the learner has put it.
-            publish(selection.in_lab(paths).confined())
-            cell.cleanup.callback(lambda: return_to(selection, Selection.from_environment()))
+            cell.cleanup.enter_context(selecting(selection.in_lab(paths).confined()))
         elif current_name(paths) == PRACTICE:
             self._visits.visit(PRACTICE, selection)
         elif paths != selection.paths:  # as the lesson's own cells do

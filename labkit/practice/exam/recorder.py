@@ -19,7 +19,7 @@ from labkit.base.files.private_directory import make_private
 from labkit.client import inherited
 from labkit.client.lesson_labs import hold, release
 from labkit.client.selection import Selection
-from labkit.lessons.cells.kernel_selection import publish, with_variables
+from labkit.lessons.cells.kernel_selection import selecting, with_variables
 from labkit.lessons.checks.state.inventory import selected_inventory
 from labkit.lessons.recording.capture import record_run, stream, used_variables
 from labkit.lessons.recording.command_line import CommandLine, flagged_files
@@ -81,10 +81,8 @@ class Recorder:
     def task_lab(self, lab: LessonLab) -> Iterator[Selection]:
         """Let the student's code reach a task's lab, and not their usual engine or cluster."""
         selection, _ = inherited.for_lesson(self.selection.in_lab(lab.paths), needs_lab=True)
-        try:
-            yield publish(selection)
-        finally:
-            publish(self.selection)
+        with selecting(selection):
+            yield selection
 
     def files(self, task: str) -> Iterator[tuple[str, os.stat_result]]:
         """Yield the files that a task can use: those of the exam's directory, but no other's."""
@@ -158,7 +156,9 @@ class Recorder:
             self.record_files(task)
             hold(lab)
             step = os.urandom(6).hex()
-            pasted = describe_pasted(text, selected_inventory().items.values()) if text else []
+            pasted = []
+            if text:
+                pasted = describe_pasted(text, selected_inventory(lab.paths).items.values())
             self.add(kind, task=task, id=step, cwd=cwd.as_posix(), pasted=pasted, **fields)
             try:
                 with with_variables({STEP_VARIABLE: step}):

@@ -169,9 +169,7 @@ def test_a_drill_is_started_checked_and_ended(course, browser):
         student.button("End drill").wait_for(state="detached")
 
         # The notebook is back in the personal lab, while the panel and the terminal are not.
-        student.type_in_terminal(
-            "docker run -d --name later busybox sh -c 'echo $((6*7))0; sleep 600'"
-        )
+        student.type_in_terminal("docker run -d --name later busybox expr 400 + 20")
         student.click("Log of later")
         student.see_result("420")
 

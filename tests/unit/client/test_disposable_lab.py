@@ -10,6 +10,7 @@ from labkit.base.errors import SystemFailure
 from labkit.base.lab.paths import LabPaths
 from labkit.client import disposable_lab, shutdown
 from labkit.client.disposable_lab import DisposableLab, remove_abandoned_labs
+from labkit.client.inherited import for_lesson
 from labkit.client.selection import TARGET_VARIABLES, Selection
 from labkit.records.labs.labs import all_labs, lab_of
 
@@ -52,6 +53,14 @@ def test_no_setting_leads_out_of_the_lab(own, monkeypatch, tmp_path, is_lesson):
     assert Selection.from_environment(environment) == lab.selection
     has_logins = lab.selection.engine.config_dir == user.engine.config_dir
     assert has_logins == is_lesson
+
+
+def test_no_lesson_brings_back_the_users_defaults(monkeypatch):
+    monkeypatch.setenv("LABKIT_LESSON_ENGINE", "inherit")
+    with DisposableLab() as lab:
+        selection = Selection.from_environment(lab.environment())
+    assert for_lesson(selection) == (selection, "")
+    assert selection.outside_lesson() == selection
 
 
 def test_a_lab_is_stopped_with_its_lessons_after_its_owner_ends(own, watch, short_tmp):

@@ -153,7 +153,7 @@ def test_a_stopped_labs_image_is_read_from_its_disk(lab_paths, tmp_path, monkeyp
     lab_paths.host_data("default").mkdir(parents=True, exist_ok=True)
     monkeypatch.setattr(self_check, "_STORED_IMAGE", ("echo",))
     sandbox, loaded = Sandbox({}, {}), []
-    sandbox.take, sandbox.load = unreachable, lambda archive: not loaded.extend(archive)
+    sandbox.take, sandbox.load = unreachable, lambda archive, _own: not loaded.extend(archive)
     assert fill(sandbox, tmp_path, lab_paths) == []
     assert loaded == [b"archive mine:1\n"]
     assert sandbox.unpacked == ["mine:1"]

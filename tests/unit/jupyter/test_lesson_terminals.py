@@ -202,6 +202,7 @@ def test_a_lesson_sets_aside_what_startup_files_select(root, shell, used_home):
             terminal.expect_exact(f"<{host} {used_home.variables['KUBECONFIG']}>")
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
 @pytest.mark.parametrize("is_in_jupyter", [True, False], ids=["JupyterLab", "project shell"])
 def test_an_exam_leaves_the_projects_terminal_for_the_practice_lab(root, shell, is_in_jupyter):
@@ -230,6 +231,26 @@ def test_an_exam_leaves_the_projects_terminal_for_the_practice_lab(root, shell, 
         terminal.expect_exact("--minutes must be")
         practice = own.lesson("practice")
         terminal.expect_exact(f"<{practice.home} unix://{practice.docker_socket}>")
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("shell", ["bash", "fish"])
+def test_the_shell_of_a_row_in_the_personal_lab_reaches_that_lab(root, shell, used_home):
+    if not shutil.which(shell):
+        pytest.skip(f"needs {shell}")
+    for parent in (".cache", ".local/share", ".config"):
+        (root.parent / parent / "fish/generated_completions").mkdir(parents=True)
+    for name in (".bashrc", ".config/fish/config.fish"):
+        (root.parent / name).write_text(f"export DOCKER_HOST=tcp://{used_home.address}\n")
+    options = new_terminal(root, [shell], name="lesson_own__1")
+    program, *args = options["shell_command"]
+    environment = os.environ | options["extra_env"] | {"TERM": "dumb"}
+    try:
+        with closing(pexpect.spawn(program, args, env=environment)) as terminal:
+            terminal.sendline("docker ps")
+            terminal.expect_exact("CONTAINER ID")
+    finally:
+        take_down(LabPaths.from_environment())
 
 
 def test_a_new_copy_at_the_same_path_shows_its_own_lab(root):

@@ -14,6 +14,7 @@ import pytest
 
 import labkit
 from labkit.base.errors import SystemFailure, Unavailable
+from labkit.base.lab.paths import LabPaths
 from labkit.client.selection import Selection
 from labkit.grading.sandbox import cgroups
 from labkit.grading.sandbox import lab as lab_module
@@ -195,10 +196,10 @@ def test_a_pull_returns_the_engines_error(lab, daemon, response, error):
 
 def test_an_archive_is_loaded(lab, daemon):
     daemon.on("POST", "/images/load", Response(lines=[{"stream": "Loaded image: app:1"}]))
-    assert lab.load(iter([b"ta", b"r"]))
+    assert lab.load(iter([b"ta", b"r"]), LabPaths.from_environment())
     assert daemon.requests[-1].body == b"tar"
     daemon.on("POST", "/images/load", Response(lines=[{"error": "unexpected EOF"}]))
-    assert not lab.load(iter([b"ta"]))
+    assert not lab.load(iter([b"ta"]), LabPaths.from_environment())
 
 
 def test_closing_a_lab_releases_its_pinned_sockets(lab, daemon, short_tmp):
