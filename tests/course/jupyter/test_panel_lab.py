@@ -51,7 +51,6 @@ def test_a_row_reaches_its_lab_and_leaves_the_notebook_where_it_is(panel, used_h
     panel.add(f"%lab env practice\n%env DOCKER_HOST=tcp://{used_home.address}")
     assert "420" in panel.log()
     assert used_home.address in panel.add("%env DOCKER_HOST")
-    used_home.take_requests()  # a cell begins with a look at the engine that it has chosen
 
 
 def test_a_rows_commands_name_the_lab_host_while_another_context_is_in_use(panel):
