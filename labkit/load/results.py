@@ -1,6 +1,6 @@
 """The results of a load run, as /v1/loads sends them, the lab stores them and `--json` prints them.
 
-All times are Unix seconds. A run that an earlier release stored may lack the newer keys.
+All times are Unix seconds.
 """
 
 from __future__ import annotations

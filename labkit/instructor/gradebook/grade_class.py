@@ -18,7 +18,6 @@ from shlex import quote
 from types import FrameType
 
 from labkit.base.errors import InvalidParameter
-from labkit.client.selection import Selection
 from labkit.grading.dask_cluster import DaskCluster
 from labkit.grading.replay.capacity import Capacity
 from labkit.grading.replay.exclusive import RunLock
@@ -77,7 +76,7 @@ def grade_class(options: Options) -> int:
         )
     if options.jobs < 1:
         raise InvalidParameter("--jobs must be at least 1")
-    check_disks(out, options.lab)
+    check_disks(out, options.selection.paths)
     download = read_download(submissions_dir, exercise)
     roster = _read_roster(options.roster, download.submissions) if options.roster else None
     directory = GradeDirectory.for_grading(out)
@@ -95,7 +94,7 @@ def grade_class(options: Options) -> int:
         directory.grading() as products,
         _signals(cancel),
         closing(DaskCluster(address, force=options.force)) if address else nullcontext() as cluster,
-        open_grader(exercise, Selection.from_environment(), options.kernel) as grader,
+        open_grader(exercise, options.selection, options.kernel) as grader,
     ):
         record, contents = directory.record, directory.contents
         with directory.reading():
@@ -193,7 +192,7 @@ def _self_check(grader: Grader, options: Options, count: int) -> bool:
     for text in self_check.problems:
         print(f"✘ {text}", file=sys.stderr)
     if self_check.problems:
-        check_disks(options.out, options.lab)
+        check_disks(options.out, options.selection.paths)
     grader.images = self_check.images
     if self_check.unmet:
         grader.unmet_needs = self_check.unmet

@@ -8,8 +8,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from labkit.base.errors import LabkitError, SystemFailure
-from labkit.base.lab.paths import LabPaths
 from labkit.base.linux.available_memory import total_cores
+from labkit.client.selection import Selection
 from labkit.commands.grammar.dispatch import (
     CommandLineError,
     one_of,
@@ -105,7 +105,7 @@ def read_options(argv: Sequence[str]) -> Options | None:
         )
     seed = flags["seed"]
     return Options(
-        lab=LabPaths.from_environment(),
+        selection=Selection.from_environment(),
         exercise=exercise,
         submissions=submissions,
         out=out,

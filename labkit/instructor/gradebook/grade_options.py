@@ -8,15 +8,15 @@ from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 
-from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Options:
     """The parsed options of `labkit grade`."""
 
-    lab: LabPaths
-    """The directories of the instructor's own lab."""
+    selection: Selection
+    """The instructor's own lab."""
     exercise: Path
     submissions: Path
     out: Path

@@ -132,7 +132,7 @@ class GradingRun:
             self._line.show(f"{self._done} of {total} graded")
             while tasks:
                 # Not only at the end: a sandbox frees its space.
-                check_disks(self._options.out, self._options.lab)
+                check_disks(self._options.out, self._options.selection.paths)
                 if self._cancel.is_set():
                     pool.shutdown(wait=False, cancel_futures=True)
                 try:

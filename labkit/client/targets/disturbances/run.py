@@ -48,7 +48,15 @@ def disturb(load: RunningLoad, names: list[str], operand: str, namespace: str) -
     with (
         closing(open_workload(load.source, service, namespace, sender)) as front,
         front.journal,
-        guarded(front.journal, operand, service, namespace, sender, load.path),
+        guarded(
+            front.journal,
+            operand,
+            service,
+            namespace,
+            sender,
+            load.path,
+            selection=load.source.selection,
+        ),
     ):
         for entry in front.journal.entries():
             load.report(f"restoring {entry['what']}, which an earlier run left changed")
