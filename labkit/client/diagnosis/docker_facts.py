@@ -8,6 +8,9 @@ from datetime import datetime
 from functools import cached_property
 from typing import NamedTuple
 
+from labkit.base.dockerapi.task_states import (
+    state_of,
+)
 from labkit.base.types import Json
 from labkit.client.diagnosis.findings import Subject
 from labkit.client.diagnosis.hops import Nodes, Server
@@ -181,7 +184,7 @@ class Service(NamedTuple):
 
     @property
     def running_tasks(self) -> list[Json]:
-        return [task for task in self.tasks if task["Status"]["State"] == "running"]
+        return [task for task in self.tasks if state_of(task) == "running"]
 
     @property
     def ports(self) -> Sequence[Json]:

@@ -11,6 +11,13 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from labkit.base.dockerapi.compose_labels import parse_dependencies
+from labkit.base.dockerapi.task_states import (
+    ENDED_STATES,
+    is_desired,
+    is_unschedulable,
+    slot_of,
+    state_of,
+)
 from labkit.base.types import Json
 from labkit.client.diagnosis.docker_facts import COMPOSE_SERVICE, Container, Engines, Service
 from labkit.client.diagnosis.docker_finding_kinds import DockerKind
@@ -20,7 +27,6 @@ from labkit.client.diagnosis.model import listed
 START_S = 60
 """How long an object may take to start or change, beyond the delays that its own settings allow."""
 _PROBATION_MIN_S, _PROBATION_ONCE_S, _PROBATION_MAX_S = 10, 30, 600
-ENDED_TASK_STATES = ("complete", "failed", "rejected")
 
 
 class Difference(NamedTuple):
@@ -124,11 +130,6 @@ def project_differences(
 # -- Swarm ---------------------------------------------------------------------------------------
 
 
-def slot_of(task: Json) -> object:
-    """Return what a task shares with its replacements: its slot, or in global mode its node."""
-    return task.get("Slot") or task.get("NodeID")
-
-
 def is_job(service: Service) -> bool:
     """Return whether a service's tasks are meant to complete."""
     return any(mode.endswith("Job") for mode in service.details["Spec"]["Mode"])
@@ -136,7 +137,7 @@ def is_job(service: Service) -> bool:
 
 def current_tasks(service: Service) -> list[Json]:
     """Return the tasks that the orchestrator wants to run, now or after a delay, newest first."""
-    return [task for task in service.tasks if task["DesiredState"] in ("running", "ready")]
+    return [task for task in service.tasks if is_desired(task)]
 
 
 def latest_tasks(service: Service) -> list[Json]:
@@ -148,7 +149,7 @@ def completed_tasks(service: Service) -> list[Json]:
     """Return the tasks that have ended without an error, if the service does not restart those."""
     if restart_policy(service).get("Condition", "any") == "any":
         return []
-    return [task for task in latest_tasks(service) if task["Status"]["State"] == "complete"]
+    return [task for task in latest_tasks(service) if state_of(task) == "complete"]
 
 
 def restart_policy(service: Service) -> Json:
@@ -161,7 +162,7 @@ def service_differences(engines: Engines, service: Service) -> Iterator[Differen
     tasks_command = f"{manager} service ps --no-trunc {service.name}"
     for task in service.tasks:
         is_wanted = task["DesiredState"] in ("running", "ready", "complete")
-        if is_wanted and task["Status"]["State"] == "pending" and task["Status"].get("Err"):
+        if is_wanted and is_unschedulable(task):
             text = f"a task of {service.name} is pending with {quoted(task['Status']['Err'])}"
             yield Difference(text, tasks_command)
             break
@@ -190,7 +191,7 @@ def _surplus_containers(engines: Engines, service: Service) -> Iterator[Differen
     statuses = {task["ID"]: task["Status"] for task in service.tasks}
     for container in engines.containers:
         status = statuses.get(container.label("com.docker.swarm.task.id"))
-        if container.is_live and status and status["State"] in (*ENDED_TASK_STATES, "shutdown"):
+        if container.is_live and status and status["State"] in (*ENDED_STATES, "shutdown"):
             text = (
                 f"{container.name} runs on {container.node}, although its task has ended, so Swarm "
                 "neither counts nor updates it"
@@ -221,10 +222,10 @@ def _job_differences(service: Service, command: str) -> Iterator[Difference]:
         if task.get("JobIteration", iteration) == iteration:
             latest.setdefault(slot_of(task), task)
     for task in latest.values():
-        state = task["Status"]["State"]
+        state = state_of(task)
         if state not in ("running", "complete"):
             text = f"the job {service.name} has not completed, and a task’s state is {state}"
-            yield Difference(text, command, state not in ENDED_TASK_STATES)
+            yield Difference(text, command, state not in ENDED_STATES)
             return
 
 
@@ -234,19 +235,19 @@ def wanted_replicas(service: Service) -> int:
     slots = set(map(slot_of, current_tasks(service)))
     for task in latest_tasks(service):
         is_current = task["Spec"] == service.tasks[0]["Spec"]
-        if is_current and task["Status"]["State"] in ENDED_TASK_STATES:
+        if is_current and state_of(task) in ENDED_STATES:
             slots.add(slot_of(task))
     return int(service.details["Spec"]["Mode"].get("Replicated", {}).get("Replicas", len(slots)))
 
 
 def _replica_differences(service: Service, command: str) -> Iterator[Difference]:
     current, wanted = current_tasks(service), wanted_replicas(service)
-    running = [task for task in current if task["Status"]["State"] == "running"]
+    running = [task for task in current if state_of(task) == "running"]
     served = set(map(slot_of, [*running, *completed_tasks(service)]))
     if len(served) < wanted:
         changes = [service.details["UpdatedAt"], *(task["CreatedAt"] for task in current)]
         # A pull and a health check take as long as they take; the container shows a failing one.
-        is_busy = any(task["Status"]["State"] in ("preparing", "starting") for task in current)
+        is_busy = any(state_of(task) in ("preparing", "starting") for task in current)
         is_converging = is_busy or is_recent(max(map(unix_time, changes)))
         text = f"{service.name} runs {len(running)} of {wanted} tasks"
         yield Difference(text, command, is_converging, is_effect=True)
@@ -264,7 +265,7 @@ def _predecessors_on_probation(service: Service, task: Json) -> list[Json]:
     ended = []
     for other in service.tasks:
         is_alike = slot_of(other) == slot_of(task) and other["Spec"] == task["Spec"]
-        if is_alike and other["Status"]["State"] in ("complete", "failed"):
+        if is_alike and state_of(other) in ("complete", "failed"):
             ended.append(other)
     if not ended:
         return []

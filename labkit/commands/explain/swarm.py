@@ -7,6 +7,12 @@ import re
 import time
 from collections.abc import Iterator, Sequence
 
+from labkit.base.dockerapi.task_states import (
+    ENDED_STATES,
+    is_unschedulable,
+    slot_of,
+    state_of,
+)
 from labkit.base.types import Json
 from labkit.client.diagnosis.docker_facts import Container, Engines, Service, docker_command
 from labkit.client.diagnosis.docker_finding_kinds import DockerKind
@@ -20,7 +26,6 @@ from labkit.client.diagnosis.findings import (
     unix_time,
 )
 from labkit.client.diagnosis.health import (
-    ENDED_TASK_STATES,
     Difference,
     completed_tasks,
     current_tasks,
@@ -28,7 +33,6 @@ from labkit.client.diagnosis.health import (
     latest_tasks,
     restart_policy,
     service_differences,
-    slot_of,
     swarm_differences,
     wanted_replicas,
 )
@@ -138,7 +142,7 @@ def examine_service(context: Context, service: Service) -> Section:
     section = Section(f"service {service.name}", needs=[MACHINES], aspects=["tasks", "updates"])
     command = f"{engines.manager} service ps --no-trunc {service.name}"
     current = current_tasks(service)
-    running = [task for task in current if task["Status"]["State"] == "running"]
+    running = [task for task in current if state_of(task) == "running"]
     tasks = running[:_TASKS_MAX]
     if failed := _failed_task(engines, service):
         tasks = [failed, *tasks]
@@ -160,7 +164,7 @@ def examine_service(context: Context, service: Service) -> Section:
     section.findings += _ports(engines, service) if running else ()
     section.findings += _local_volumes(service, running, command)
     identifiers = {task["ID"] for task in tasks if "unhealthy" not in task["Status"].get("Err", "")}
-    identifiers.update(task["ID"] for task in current if task["Status"]["State"] == "starting")
+    identifiers.update(task["ID"] for task in current if state_of(task) == "starting")
     for container in engines.containers:
         if container.label(_TASK_ID) in identifiers and container.state != "created":
             section.needs.append(container.key)
@@ -192,7 +196,7 @@ def _has_failed_itself(task: Json) -> bool:
 
 def _task_cause(context: Context, task: Json) -> str | None:
     error = task["Status"].get("Err", "")
-    if task["Status"]["State"] == "complete":
+    if state_of(task) == "complete":
         return "its command ends without an error, but a service needs one that keeps running; for work that ends, use `--mode replicated-job`"
     if "unhealthy" in error:
         container = _container_of(context.facts.engines, task)
@@ -250,13 +254,12 @@ def _failed_task(engines: Engines, service: Service) -> Json | None:
         slots.setdefault(slot_of(task), []).append(task)
 
     def has_failed(task: Json) -> bool:
-        state = task["Status"]["State"]
-        return state in ENDED_TASK_STATES and (state != "complete" or must_run)
+        state = state_of(task)
+        return state in ENDED_STATES and (state != "complete" or must_run)
 
     for task in service.tasks:
-        status, history = task["Status"], slots[slot_of(task)]
-        is_blocked = status["State"] == "pending" and status.get("Err")
-        if is_blocked and task["DesiredState"] not in ("shutdown", "remove"):
+        history = slots[slot_of(task)]
+        if is_unschedulable(task) and task["DesiredState"] not in ("shutdown", "remove"):
             return task
         if not has_failed(task):
             continue
@@ -279,7 +282,7 @@ def _failed_task(engines: Engines, service: Service) -> Json | None:
 
 def _is_short_lived(task: Json) -> bool:
     """Return whether a replacement has yet to show that the failure before it is over."""
-    state = task["Status"]["State"]
+    state = state_of(task)
     age_s = time.time() - unix_time(task["Status"]["Timestamp"])
     return age_s < _LOOP_S if state == "running" else state not in ("complete", "shutdown")
 

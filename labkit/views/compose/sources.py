@@ -11,6 +11,10 @@ import time
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.task_states import (
+    is_desired,
+    state_of,
+)
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
 from labkit.base.types import Json, JsonDict
 from labkit.client.diagnosis.application import Connection, between_containers, between_pods
@@ -123,7 +127,7 @@ def _add_stack(data: JsonDict, facts: Facts, stack: str) -> None:
             own = [containers[task["ID"]] for task in service.tasks if task["ID"] in containers]
             members[service.short_name] = own
             networks.update(service.aliases)
-            tasks = [task for task in service.tasks if task["DesiredState"] in ("running", "ready")]
+            tasks = [task for task in service.tasks if is_desired(task)]
             data["containers"] += [
                 _task(service, task, containers.get(task["ID"])) for task in tasks
             ]
@@ -150,7 +154,7 @@ def _task(service: Service, task: Json, container: Container | None) -> JsonDict
         service.short_name,
         f"{service.name}.{task.get('Slot') or task['NodeName']}",
         image=task["Spec"]["ContainerSpec"]["Image"].partition("@")[0],
-        state=task["Status"]["State"].replace("ready", "starting"),
+        state=state_of(task).replace("ready", "starting"),
         error=task["Status"].get("Err", ""),
         networks=networks,
         ports=ports,
