@@ -3,5 +3,5 @@
 `collect` reads the facts. The `*_connection` modules follow the connection through them without I/O
 of their own, and record a hop for each step. `diagnose` compares those hops with a real attempt.
 `traffic`, `mounts`, `kube_settings` and `kube_waits` turn facts into `findings`, and `logs` chooses
-the lines of a log that they show. `processes` and `docker_messages` know what an error's words mean.
+the lines of a log that they show. `processes` and `docker_messages` interpret error messages.
 """

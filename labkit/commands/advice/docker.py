@@ -109,7 +109,7 @@ _BUILD_PATHS = re.compile(r"(^| )build$")
 _SHOWS_TASKS = re.compile(r"service (create|update|scale|ps|ls|logs)|stack (ps|services)")
 # Patterns for a command and the flag that it refused, which another command has.
 _OTHER_FLAGS = (
-    (r"container (?:start|restart|update|exec) (-[pve]|--publish\S*|--volume|--env|--network)$", "{0} is an option of `run`, which creates a container: run a new one. Removing this one deletes its files outside volumes"),
+    (r"container (?:start|restart|update|exec) (-[pve]|--publish\S*|--volume|--env|--network)$", "{0} is an option of `run`, which creates a container: remove this one, which deletes its files outside volumes, and run it again"),
     (r"container start -d", "`start` runs in the background without -d"),
     (r"container start -t", "a container keeps the -t of its `run`; `start -ai` attaches to it"),
     (r"container (stop|rm|kill) (?:-a|--all)$", "list the containers for the command: `%docker {0} $(docker ps -aq)`"),
