@@ -18,7 +18,7 @@ from labkit.client.selection import Selection
 from labkit.grading.sandbox.factory import open_factory
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.copy.learner_copy import copy_course
-from tests.course.conftest import temporary_lab
+from tests.course.conftest import ROOT, temporary_lab
 from tests.support.learners.kernel import Kernel
 from tests.support.plugins.used_home import CONTEXT
 from tests.support.seed import with_copy_seed
@@ -158,8 +158,8 @@ def test_the_project(own, course):
 
 @pytest.mark.release
 @pytest.mark.user_namespaces
-def test_the_graders_sandbox(own, course):
-    exercise = Exercise.load(next(course.glob("exercises/15-*")))
+def test_the_graders_sandbox(own):
+    exercise = Exercise.load(ROOT / "exercises/15-pods")
     # Not below pytest's directory, which is closed to the sandbox's user IDs.
     with tempfile.TemporaryDirectory() as images:
         os.chmod(images, 0o711)
