@@ -7,9 +7,9 @@ from contextlib import closing
 from pathlib import Path
 
 from labkit.base.errors import LabkitError, NotFound
-from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.client import inherited
+from labkit.client.selection import Selection
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident_file import load_incidents
 from labkit.practice.drills.runner import Runner
@@ -18,14 +18,14 @@ from labkit.records.labs.drill_records import read_records
 
 def main() -> None:
     """Print a sentence for each drill of the selected lab whose fault was put back."""
-    inherited.set_aside(needs_lab=True)
-    for record in read_records(LabPaths.from_environment()):
+    selection, _ = inherited.for_lesson(Selection.from_environment(), needs_lab=True)
+    for record in read_records(selection.paths):
         if not (record["carriers"] or "complete_in" in record):
             continue
         parent = Path(record["parent"])
         try:
             drill = _drill_of(record, parent)
-            with closing(Runner(drill, parent)) as runner:
+            with closing(Runner(drill, parent, selection)) as runner:
                 if sentence := runner.restore_faults():
                     print(sentence)
         except (LabkitError, OSError) as error:

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
+from labkit.client.selection import Selection
 from labkit.commands.grammar.tree import Call
 from labkit.lessons.checks.checks import Verdict, expect
 from labkit.lessons.checks.state.errors import CannotJudge
@@ -62,7 +63,8 @@ def judge_assignment(world: World, topic: str, count: int) -> list[Verdict]:
 
 def repair_assignment(seed: int, topic: str, count: int) -> None:
     """Run the reference repair of the assigned drill that a seed selects."""
-    Runner(choose_drill(seed, topic, count, assigned=True), Path.cwd()).repair()
+    drill = choose_drill(seed, topic, count, assigned=True)
+    Runner(drill, Path.cwd(), Selection.from_environment()).repair()
 
 
 def judge_drill(world: World, drill: Drill) -> list[Verdict]:

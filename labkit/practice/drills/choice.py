@@ -88,12 +88,12 @@ def suitable_drill(
             return drill
 
 
-def other_variant(name: str, seed: int, *, is_repeatable: bool) -> Drill:
+def other_variant(name: str, seed: int, paths: LabPaths, *, is_repeatable: bool) -> Drill:
     """Return a variant of an incident, if possible a new one. Raises NotFound, Conflict.
 
     It is never the learner's own while that is unrepaired, because a drill shows its solution.
     """
-    offer, own = find_offer(name), unrepaired_variants(name)
+    offer, own = find_offer(name), unrepaired_variants(name, paths)
     kinds = [kind for kind in offer.incident.variants if kind not in own]
     if not kinds:
         raise Conflict(
@@ -109,14 +109,14 @@ def other_variant(name: str, seed: int, *, is_repeatable: bool) -> Drill:
     return Drill(seed, (Random(seed).choice(unseen or kinds),))  # noqa: S311 - no secret
 
 
-def unrepaired_variants(name: str) -> set[str]:
+def unrepaired_variants(name: str, paths: LabPaths) -> set[str]:
     """Return the variants of an incident that the learner's exercises have or will build.
 
     Those that Check has found repaired are left out.
     """
     kinds = {drill.names[0] for drill in _drills_in_notebooks(name)}
-    for paths in (LabPaths.from_environment().own, *(lab.paths for lab in all_labs())):
-        if (record := read_incident(name, paths)) and not record.is_solved:
+    for lab_paths in (paths.own, *(lab.paths for lab in all_labs(paths))):
+        if (record := read_incident(name, lab_paths)) and not record.is_solved:
             kinds.add(drill_of(name, record.seed, record.variant).names[0])
     return kinds - {load_state(REPAIRED_VARIANTS).get(name)}
 

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import LabkitError, SystemFailure
+from labkit.base.lab.paths import LabPaths
 from labkit.base.output.listing import abbreviate
 from labkit.client import ownership
 from labkit.client.ownership.engine_guard import full_tag
@@ -31,6 +32,7 @@ from labkit.client.ownership.engine_objects import (
 from labkit.client.ownership.kube_objects import LAB, lab_cluster, title
 from labkit.client.ownership.lab_objects import Lab, node_engine
 from labkit.client.ownership.record import OwnershipEntry
+from labkit.client.selection import Selection
 from labkit.client.trash import notice
 from labkit.client.trash.displaced import trash_files
 from labkit.client.trash.files import FileTrash
@@ -59,18 +61,18 @@ def file_entry(owner: str, path: Path, content: bytes) -> OwnershipEntry:
     )
 
 
-def trash_edited(owner: str, directory: Path, names: Iterable[str]) -> None:
+def trash_edited(owner: str, directory: Path, names: Iterable[str], paths: LabPaths) -> None:
     """Move the named files to the trash, unless they are as the drill wrote them.
 
     Raises SystemFailure.
     """
-    digests = {entry.id for entry in ownership.entries(owner) if entry.kind == "file"}
+    digests = {entry.id for entry in ownership.entries(owner, paths) if entry.kind == "file"}
     edited = []
     for name in sorted(names):
         path = directory / name
         if path.is_file() and not _has_digest(path, digests):
             edited.append(name)
-    _trash(owner, directory, edited)
+    _trash(owner, directory, edited, paths)
 
 
 def _has_digest(path: Path, digests: set[str]) -> bool:
@@ -79,13 +81,13 @@ def _has_digest(path: Path, digests: set[str]) -> bool:
     return False
 
 
-def _trash(owner: str, directory: Path, names: list[str]) -> None:
+def _trash(owner: str, directory: Path, names: list[str], paths: LabPaths) -> None:
     if not names:
         return
     try:
-        trash = FileTrash.of(directory)
-        paths = abbreviate([f"{directory.name}/{name}" for name in names])
-        notice.add(*trash_files(directory, names, trash, f"your version of {paths}", owner))
+        trash = FileTrash.of(directory, paths)
+        listing = abbreviate([f"{directory.name}/{name}" for name in names])
+        notice.add(*trash_files(directory, names, trash, f"your version of {listing}", owner))
     except OSError as error:
         raise SystemFailure(
             f"cannot move the files that you edited in {directory} to the trash: {error.strerror}",
@@ -94,29 +96,31 @@ def _trash(owner: str, directory: Path, names: list[str]) -> None:
     notice.flush()
 
 
-def remove_drill(drill: Drill, directory: Path, *, with_work: bool = False) -> list[str]:
+def remove_drill(
+    drill: Drill, directory: Path, selection: Selection, *, with_work: bool = False
+) -> list[str]:
     """Remove a drill's objects and files, and return sentences on what remains.
 
     `with_work` also removes all that is named after the drill or holds its objects, and moves the
     learner's files to the trash. The empty directory stays, since a shell may be in it.
     """
-    owner = owner_of(drill)
-    if not directory.exists() and not ownership.entries(owner):
+    owner, paths = owner_of(drill), selection.paths
+    if not directory.exists() and not ownership.entries(owner, paths):
         return []
     is_kubernetes = drill.scene.platform == "kubernetes"
-    answers = list(_kube_answers(drill)) if is_kubernetes else []
+    answers = list(_kube_answers(drill, paths)) if is_kubernetes else []
     if not is_kubernetes or drill.is_incident:  # it may have built an image
-        for node in ("default", *_manager_nodes(drill)):
-            engine = node_engine(node)
+        for node in ("default", *_manager_nodes(drill, paths)):
+            engine = node_engine(node, paths)
             with closing(engine.client):
                 if with_work:
                     _disconnect_others(drill, engine)
-                answers += _docker_answers(drill, engine, node, with_work=with_work)
-    answers = upgrade_ownership(owner, drill.values["app"], answers)
+                answers += _docker_answers(drill, engine, node, paths, with_work=with_work)
+    answers = upgrade_ownership(owner, drill.values["app"], answers, paths)
     names = set(drill.given_files(broken=False))
-    names |= {Path(e.name).name for e in ownership.entries(owner) if e.kind == "file"}
-    trash_edited(owner, directory, names)
-    result = ownership.remove(owner, also=answers)
+    names |= {Path(e.name).name for e in ownership.entries(owner, paths) if e.kind == "file"}
+    trash_edited(owner, directory, names, paths)
+    result = ownership.remove(owner, also=answers, selection=selection)
     remaining = directory if with_work else directory.parent
     with suppress(FileNotFoundError):
         if Path.cwd().is_relative_to(directory):
@@ -132,7 +136,7 @@ def remove_drill(drill: Drill, directory: Path, *, with_work: bool = False) -> l
             path.rmdir()
     if with_work:
         added = sorted(path.name for path in directory.glob("*"))
-        _trash(owner, directory, added)
+        _trash(owner, directory, added, paths)
         return [*result.kept, *result.failed]
     with suppress(OSError):
         directory.rmdir()
@@ -150,10 +154,10 @@ def _reserved_names(drill: Drill) -> set[str]:
     return names | {name.partition(":")[0] for name in names}
 
 
-def _manager_nodes(drill: Drill) -> list[str]:
+def _manager_nodes(drill: Drill, paths: LabPaths) -> list[str]:
     """Return a running manager, if the drill's services are in a swarm of simulated nodes."""
     is_on_nodes = drill.is_incident and drill.scene.platform == "swarm"
-    members = Lab().swarm().get("nodes", []) if is_on_nodes else []
+    members = Lab(paths).swarm().get("nodes", []) if is_on_nodes else []
     return [node["name"] for node in engine_managers(members) if node["status"] == "running"][:1]
 
 
@@ -181,10 +185,10 @@ def _is_work_on(app: str, name: str, value: Mapping[str, Any]) -> bool:
 
 
 def _docker_answers(
-    drill: Drill, engine: Engine, node: str, *, with_work: bool
+    drill: Drill, engine: Engine, node: str, paths: LabPaths, *, with_work: bool
 ) -> Iterator[OwnershipEntry]:
     owner, app = owner_of(drill), drill.values["app"]
-    names = _reserved_names(drill) | {entry.name for entry in ownership.entries(owner)}
+    names = _reserved_names(drill) | {entry.name for entry in ownership.entries(owner, paths)}
 
     def is_answer(name: str, value: Mapping[str, Any]) -> bool:
         if with_work and SERVICE_LABEL not in labels_of(value) and _is_work_on(app, name, value):
@@ -222,8 +226,8 @@ def _docker_answers(
             )
 
 
-def _kube_answers(drill: Drill) -> Iterator[OwnershipEntry]:
-    cluster, app = lab_cluster(), drill.values["app"]
+def _kube_answers(drill: Drill, paths: LabPaths) -> Iterator[OwnershipEntry]:
+    cluster, app = lab_cluster(paths), drill.values["app"]
     if cluster is None:
         return
     definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, Forbidden, InvalidParameter, LabkitError, NotFound
 from labkit.base.files.trees import paths_below
-from labkit.client.diagnosis.practice import set_unsolved_drill
+from labkit.base.lab.paths import LabPaths
 from labkit.client.lab_selection import current_name
 from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.tree import Call, Command, Tree
@@ -36,6 +36,7 @@ from labkit.practice.drills.solution import command, lesson, replay
 from labkit.records.course.course_directory import course_files
 from labkit.records.course.course_panel import DRILL_NOTEBOOK, PLAYGROUND
 from labkit.records.grader_mode import is_grading
+from labkit.records.help_policy import set_unsolved_drill
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -132,11 +133,11 @@ def _current(call: Call) -> tuple[Drill, dict[str, Any]]:
     state = _stored()
     if (drill := session.stored_drill(state)) is None:
         raise NotFound("no drill is in progress", hint=f"{program(call)} drill")
-    return drill, state
+    return drill.in_lab(call.selection.paths), state
 
 
 def _requested(call: Call) -> Drill:
-    flags, seed = call.flags, session.seed_of(call)
+    flags, seed, paths = call.flags, session.seed_of(call), call.selection.paths
     if not flags["kind"] and not flags["review"] and not flags["like"]:
         if flags.given("faults") and not flags["faults"]:
             raise InvalidParameter("a drill has at least one fault", hint="--faults 1")
@@ -150,11 +151,11 @@ def _requested(call: Call) -> Drill:
     if len(call.args) + sum(map(flags.given, ("kind", "like", "review", "faults", "build"))) > 1:
         raise InvalidParameter("--kind, --like and --review can be combined only with --seed")
     if flags["like"]:
-        return choice.other_variant(flags["like"], seed, is_repeatable=flags.given("seed"))
+        return choice.other_variant(flags["like"], seed, paths, is_repeatable=flags.given("seed"))
     if flags["review"]:
         missed = [card for card in cards(course_files()) if not card.was_right]
         due = (c.key.removeprefix(DRILL_KEY) for c in (*due_cards(time.time()), *missed))
-        if not (name := next(filter(_may_be_reviewed, due), "")):
+        if not (name := next((kind for kind in due if _may_be_reviewed(kind, paths)), "")):
             raise NotFound("no drill is due for review", hint=f"{program(call)} review")
         return Drill(seed, (name,))
     if not session.is_known([flags["kind"]]):
@@ -162,7 +163,8 @@ def _requested(call: Call) -> Drill:
             f"there is no kind {flags['kind']!r}", hint=f"{program(call)} drill list TOPIC"
         )
     # Refusing only the learner's own variant would tell them which one it is.
-    if (incident := INCIDENT_OF.get(flags["kind"])) and choice.unrepaired_variants(incident.name):
+    incident = INCIDENT_OF.get(flags["kind"])
+    if incident and choice.unrepaired_variants(incident.name, paths):
         raise Forbidden(
             f"you can choose a variant of {incident.name} once you have repaired your own",
             hint=f"{program(call)} drill --like {incident.name}",
@@ -170,9 +172,9 @@ def _requested(call: Call) -> Drill:
     return Drill(seed, (flags["kind"],))
 
 
-def _may_be_reviewed(kind: str) -> bool:
+def _may_be_reviewed(kind: str, paths: LabPaths) -> bool:
     if incident := INCIDENT_OF.get(kind):
-        return kind not in choice.unrepaired_variants(incident.name)
+        return kind not in choice.unrepaired_variants(incident.name, paths)
     return kind in FAULTS
 
 
@@ -208,7 +210,7 @@ def start(call: Call) -> None:
 
 def begin(call: Call, drill: Drill, parent: str, **fields: Any) -> None:
     """Build a drill in place of the current one, and describe it. `fields` add to its state."""
-    with session.build_lock():
+    with session.build_lock(call.selection.paths):
         if _stored():
             stop(call)
         state = {"seed": drill.seed, "names": drill.names, "parent": parent, "hints": 0}
@@ -225,7 +227,7 @@ def begin(call: Call, drill: Drill, parent: str, **fields: Any) -> None:
 @in_lab_of(_STATE)
 def again(call: Call) -> None:
     """Run `drill again`. Edited files go to the trash."""
-    with session.build_lock():
+    with session.build_lock(call.selection.paths):
         drill, state = _current(call)
         with open_runner(call, drill, state["parent"]) as runner:
             change_state(_STATE, state, building=True)
@@ -246,7 +248,7 @@ def _build_beside_own_files(runner: Runner, state: dict[str, Any]) -> None:
 def _build(runner: Runner, state: dict[str, Any], *, is_repeated: bool = False) -> None:
     if not is_repeated:  # otherwise, what remains under its names is the learner's addition to it
         runner.ensure_unused()
-    state = {**state, "lab": current_name()}
+    state = {**state, "lab": current_name(runner.paths)}
     # Stored first, so that the next command can clean up or resume if this process is killed.
     save_state(_STATE, {**state, "building": True})
     try:
@@ -257,13 +259,13 @@ def _build(runner: Runner, state: dict[str, Any], *, is_repeated: bool = False) 
             runner.remove()
             save_state(_STATE, None)
         raise
-    set_unsolved_drill(runner.drill.values["app"])
+    set_unsolved_drill(runner.paths, runner.drill.values["app"])
     save_state(_STATE, {**state, "building": False, "observation": runner.observation})
 
 
 def _resume(call: Call) -> tuple[Drill, dict[str, Any]]:
     """Return the current drill, built again if its build was interrupted or it was deleted."""
-    with session.build_lock():
+    with session.build_lock(call.selection.paths):
         drill, state = _current(call)
         with open_runner(call, drill, state["parent"]) as runner:
             if state.get("building"):
@@ -292,7 +294,7 @@ def show(call: Call) -> None:
 
 def _notebook_name() -> str:
     """Return the name of the kernel's notebook in JupyterLab, or ""."""
-    return os.path.basename(os.environ.get("JPY_SESSION_NAME", ""))
+    return os.path.basename(os.getenv("JPY_SESSION_NAME", ""))
 
 
 def _describe(call: Call, drill: Drill, state: dict[str, Any]) -> None:
@@ -362,7 +364,7 @@ def check(call: Call) -> int:
     # A fault that needed a hint comes back for review. A task's only hint names the manual.
     revealed = [] if drill.is_task else _revealed(drill, state)
     _record_once(drill, state, {name: name not in revealed for name in drill.names}, is_solved=True)
-    set_unsolved_drill("")
+    set_unsolved_drill(call.selection.paths, "")
     remarks = []
     if not state.get("assigned"):
         remarks = [lesson(drill, fault) for fault in drill.faults]

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import NotFound
+from labkit.base.lab.paths import LabPaths
 from labkit.lessons.copy.learner_copy import refresh_start_page
 from labkit.lessons.outline.lesson import Lesson, Step, learners_form, read_lesson
 from labkit.lessons.outline.question import QuestionText, parse_question
@@ -38,9 +39,9 @@ _DEFINED_NAME = re.compile(
 )
 
 
-def next_card(copy: Path) -> dict[str, Any]:
+def next_card(copy: Path, paths: LabPaths) -> dict[str, Any]:
     """Return the question that is longest overdue, without its answer, or else a summary."""
-    refuse_during_exam("the review")
+    refuse_during_exam("the review", paths)
     with answers_of_copy(copy):
         known = cards(course_of(copy))
         due = _due_questions(known)
@@ -49,9 +50,9 @@ def next_card(copy: Path) -> dict[str, Any]:
         return {"due": len(due), "card": _front(course_of(copy), *due[0])}
 
 
-def answer_card(copy: Path, key: str, choice: str) -> dict[str, str]:
+def answer_card(copy: Path, key: str, choice: str, paths: LabPaths) -> dict[str, str]:
     """Record the answer to a due question, and return the back of its card."""
-    refuse_during_exam("the review")
+    refuse_during_exam("the review", paths)
     with answers_of_copy(copy):
         for card, step in _due_questions(cards(course_of(copy))):
             if card.key == key and choice in question_on(card, step).choices:

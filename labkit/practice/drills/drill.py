@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from itertools import combinations, permutations
 from pathlib import Path
@@ -82,6 +82,16 @@ class Drill:
     """Where the directory of its files is, if not in the usual place."""
     declared_in: Incident | None = None
     """The incident that has its variant. Without it, labkit's catalog has the names."""
+    paths: LabPaths | None = field(default=None, compare=False)
+    """The lab in which it is built, which `<files>` and `<kubeconfig>` depend on."""
+
+    def in_lab(self, paths: LabPaths) -> Drill:
+        """Return this drill with the directories of a lab."""
+        return replace(self, paths=paths)
+
+    def app(self, world: World) -> App:
+        """Return its application, for one round of judging."""
+        return App(world, self.scene, self.values, self.paths)
 
     @property
     def incident(self) -> Incident | None:
@@ -150,10 +160,10 @@ class Drill:
         if not self.scene.url:
             for companion in companions_of(values):
                 del values[companion.role]
-            paths = LabPaths.from_environment()
-            parent = self.parent or paths.home / "drills"
-            values["files"] = shlex.quote(str(parent / values["directory"]))
-            values["kubeconfig"] = shlex.quote(str(paths.kubeconfig))
+            if self.paths:
+                parent = self.parent or self.paths.home / "drills"
+                values["files"] = shlex.quote(str(parent / values["directory"]))
+                values["kubeconfig"] = shlex.quote(str(self.paths.kubeconfig))
         return values
 
     @property
@@ -230,13 +240,13 @@ class Drill:
 
         if wait_s and eventually(are_met, wait_s).passed:
             return Checklist(tuple(met[goal] for goal in goals))
-        return evaluate_all(map(self._check_of, goals), App(world, self.scene, self.values))
+        return evaluate_all(map(self._check_of, goals), self.app(world))
 
     def evaluate_after(
         self, world: World, disturbance: Disturbance, goals: list[Goal]
     ) -> Checklist:
         """Cause a disturbance, and return the results of `goals` after it."""
-        app = App(world, self.scene, self.values)
+        app = self.app(world)
         try:
             disturbance.cause(app)
             return self.evaluate(world, goals, _RECONNECT_S)
@@ -300,7 +310,7 @@ class Drill:
 
     def _met_so_far(self, world: World, goals: list[Goal]) -> dict[Goal, CheckResult]:
         """Return the results before the first goal that is not met, trying broken ones first."""
-        app = App(world, self.scene, self.values)
+        app = self.app(world)
         suspects = [fault.breaks for fault in self.faults]
         met = {}
         for goal in sorted(goals, key=lambda goal: goal not in suspects):
@@ -313,7 +323,7 @@ class Drill:
     def _check_of(self, goal: Goal) -> Check:
         def function(app: App) -> Verdict:
             if goal.wait_s:  # an App remembers the containers that it has seen
-                app = App(app.world, self.scene, self.values)
+                app = self.app(app.world)
             verdict = goal.verdict(app)
             expected, found = self.fill(verdict.expected), self.fill(verdict.found)
             return replace(verdict, expected=expected, found=found)
@@ -355,10 +365,7 @@ def choose_drill(
     if not 0 <= count <= (1 if build else MAX_FAULTS):
         raise InvalidParameter(f"a drill has 1 to {MAX_FAULTS} faults, or one build-it task")
     random = Random(f"faults {seed}")  # noqa: S311 - must be repeatable
-    names = [name for name, (_, fault) in FAULTS.items() if fault.is_task == build]
-    names = [name for name in names if FAULTS[name][0].name != STARTER]  # a seed keeps its drill
-    if assigned:
-        names = [name for name in names if name in ASSIGNED_FAULTS]
+    names = _random_kinds(build=build, assigned=assigned)
     topics = sorted({topic_of_fault(name) for name in names})
     topic = topic or random.choice(topics)
     names = sorted(name for name in names if topic_of_fault(name) == topic)
@@ -375,6 +382,16 @@ def choose_drill(
     # An outage comes first in reports and hints, because it hides the other faults.
     ordered = sorted(drill.names, key=lambda name: FAULTS[name][1].breaks is not PAGE)
     return replace(drill, names=tuple(ordered))
+
+
+def _random_kinds(*, build: bool, assigned: bool) -> list[str]:
+    """Return the faults or tasks that a seed can select. Starters would change every seed's."""
+    return [
+        name
+        for name, (scene, fault) in FAULTS.items()
+        if fault.is_task == build and scene.name != STARTER
+        if name in ASSIGNED_FAULTS or not assigned
+    ]
 
 
 def _is_consistent(drill: Drill) -> bool:

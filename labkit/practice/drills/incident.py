@@ -12,6 +12,8 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.lessons.checks.checks import Verdict, expect
 from labkit.lessons.checks.state.commands import recording
 from labkit.lessons.checks.state.errors import CannotJudge, Missing, NotGradableHere
@@ -60,9 +62,9 @@ def drill_of(
     return find_offer(name, folder).drill(seed, recorded)
 
 
-def own_drill(name: str, seed: int) -> Drill:
-    """Return the variant that the student has in the selected lab. Raises LabkitError."""
-    return drill_of(name, seed, recorded_variants().get(name), exercise_with(name))
+def own_drill(name: str, seed: int, paths: LabPaths) -> Drill:
+    """Return the variant that the student has in a lab. Raises LabkitError."""
+    return drill_of(name, seed, recorded_variants(paths).get(name), exercise_with(name, paths))
 
 
 def evidence_key(drill: Drill) -> str:
@@ -82,8 +84,10 @@ def judge_repair(
 
     All editions share an incident's goals, so a stricter edition passes its own test as `also`.
     """
-    drill = _drill_in(world, name)
-    if not _has_begun(world, name) and not drill.is_solved(world):
+    selection = Selection.from_environment()
+    paths = selection.paths
+    drill = _drill_in(world, name, paths)
+    if not _has_begun(world, name, paths) and not drill.is_solved(world):
         return expect(
             False,
             expected="the incident is repaired",
@@ -93,22 +97,22 @@ def judge_repair(
         )
     [verdict] = judge_drill(world, drill)
     if verdict.passed and also:
-        verdict = also(App(world, drill.scene, drill.values)) and verdict
-    verdict = replace(verdict, doubt=_doubt(world, name))
-    if not verdict.passed and drill.names[0] in _offer_in(world, name).withdrawn:
+        verdict = also(drill.app(world)) and verdict
+    verdict = replace(verdict, doubt=_doubt(world, name, paths))
+    if not verdict.passed and drill.names[0] in _offer_in(world, name, paths).withdrawn:
         hint = "Your instructor has withdrawn this fault. Start the incident again to get another."
         return replace(verdict, hint=hint, remedy=(START_AGAIN, restart_line(name)))
     if not verdict.passed and (loss := describe_loss(world, drill)):
         hint = f"{loss} Starting the incident again brings it back, and costs no points."
         return replace(verdict, hint=hint, remedy=(START_AGAIN, restart_line(name)), final=True)
-    return replace(verdict, conclude=partial(_conclude, name, drill))
+    return replace(verdict, conclude=partial(_conclude, name, drill, selection))
 
 
-def _has_begun(world: World, name: str) -> bool:
+def _has_begun(world: World, name: str, paths: LabPaths) -> bool:
     """Return False if the student's lab has not built the incident. The grader runs every cell."""
     if world.variants is not None:
         return True
-    record = read_incident(name)
+    record = read_incident(name, paths)
     return record is not None and record.is_built
 
 
@@ -118,13 +122,14 @@ def describe_loss(world: World, drill: Drill) -> str:
         return ""
     # Its commands would show where to look, and a lab that it cannot read has lost nothing.
     with recording(), suppress(Missing, CannotJudge):
-        return drill.fill(drill.scene.loss(App(world, drill.scene, drill.values)))
+        return drill.fill(drill.scene.loss(drill.app(world)))
     return ""
 
 
 def judge_evidence(world: World, name: str) -> Verdict:
     """Return whether the student has recorded the value that their variant asks for."""
-    drill = _drill_in(world, name)
+    paths = LabPaths.from_environment()
+    drill = _drill_in(world, name, paths)
     evidence, given = evidence_of(drill), str(world.answer(evidence_key(drill)))
     verdict = expect(
         not _accepted(evidence).isdisjoint(_readings(given)),
@@ -133,14 +138,15 @@ def judge_evidence(world: World, name: str) -> Verdict:
         hint="Give one whole value and no other text, as your lab showed it while it was broken.",
         final=True,
     )
-    return replace(verdict, doubt=_doubt(world, name))
+    return replace(verdict, doubt=_doubt(world, name, paths))
 
 
 def hints(name: str, *, for_evidence: bool = False) -> Callable[[World], Sequence[str]]:
     """Return the `hint` of a check: a function that gives those of the student's variant."""
 
     def hints_of_variant(world: World) -> Sequence[str]:
-        drill = _offer_in(world, name).drill(world.seed, _recorded_in(world, name))
+        paths = LabPaths.from_environment()
+        drill = _offer_in(world, name, paths).drill(world.seed, _recorded_in(world, name, paths))
         return hint_texts(name, drill, for_evidence=for_evidence)
 
     return hints_of_variant
@@ -157,23 +163,23 @@ def hint_texts(name: str, drill: Drill, *, for_evidence: bool = False) -> Sequen
     return drill.first_hint, drill.fill(fault.hint), look
 
 
-def _recorded_in(world: World, name: str) -> VariantRecord | None:
-    variants = recorded_variants() if world.variants is None else world.variants
+def _recorded_in(world: World, name: str, paths: LabPaths) -> VariantRecord | None:
+    variants = recorded_variants(paths) if world.variants is None else world.variants
     return variants.get(name)
 
 
-def _offer_in(world: World, name: str) -> Offer:
-    return find_offer(name, world.exercise or exercise_with(name))
+def _offer_in(world: World, name: str, paths: LabPaths) -> Offer:
+    return find_offer(name, world.exercise or exercise_with(name, paths))
 
 
-def _doubt(world: World, name: str) -> str:
-    return _offer_in(world, name).doubt_about(world.seed, _recorded_in(world, name))
+def _doubt(world: World, name: str, paths: LabPaths) -> str:
+    return _offer_in(world, name, paths).doubt_about(world.seed, _recorded_in(world, name, paths))
 
 
-def _drill_in(world: World, name: str) -> Drill:
+def _drill_in(world: World, name: str, paths: LabPaths) -> Drill:
     if world.target:
         raise NotGradableHere(OTHER_ENGINE)
-    drill = _offer_in(world, name).drill(world.seed, _recorded_in(world, name))
+    drill = _offer_in(world, name, paths).drill(world.seed, _recorded_in(world, name, paths))
     if "user-ids" in drill.needs:
         world.require_user_ids()
     return drill
@@ -210,12 +216,12 @@ def _indented(drill: Drill, script: str) -> str:
     return "\n".join(f"    {line}" for line in lines)
 
 
-def _conclude(name: str, drill: Drill) -> str:
+def _conclude(name: str, drill: Drill, selection: Selection) -> str:
     """Record in the student's lab that the incident is repaired, and return its debrief."""
-    record = read_incident(name)
+    record = read_incident(name, selection.paths)
     if record and not record.is_solved:
-        save_incident(replace(record, is_solved=True))
-        with closing(Runner(drill, Path(record.parent))) as runner:
+        save_incident(replace(record, is_solved=True), selection.paths)
+        with closing(Runner(drill, Path(record.parent), selection)) as runner:
             runner.relapses.watch([])
         if _can_be_practised(drill):
             save_state(REPAIRED_VARIANTS, {**load_state(REPAIRED_VARIANTS), name: drill.names[0]})

@@ -11,8 +11,10 @@ from dataclasses import replace
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.lab.paths import LabPaths
 from labkit.base.version import __version__
 from labkit.client.ownership import history
+from labkit.client.selection import Selection
 from labkit.client.targets.selection import is_lab_selected
 from labkit.commands.grammar.tree import Call
 from labkit.grading.exercise_lookup import find_exercise
@@ -45,22 +47,23 @@ from labkit.records.labs.incident_records import (
 def start(call: Call) -> None:
     """Run `drill incident`. A second run shows the report again, and keeps the student's work."""
     [name] = call.args
-    offer = find_offer(name, exercise_with(name))
-    record = upgrade_incident_record(read_incident(name), offer)
+    paths = call.selection.paths
+    offer = find_offer(name, exercise_with(name, paths))
+    record = upgrade_incident_record(read_incident(name, paths), offer)
     if not (record or call.flags.given("seed")):
         raise InvalidParameter(
             f"cannot start the incident {name}: this lab has not built it, so it needs a seed",
             hint="run the incident's cell in the exercise's notebook",
         )
     seed = record.seed if record and not call.flags.given("seed") else call.flags["seed"]
-    drill = offer.drill(seed, _earlier_variant(name))
+    drill = offer.drill(seed, _earlier_variant(name, paths))
     if call.flags["again"] and drill.names[0] in offer.withdrawn and not is_grading():
         drill = offer.drill(seed)
-    if not is_lab_selected():
+    if not is_lab_selected(call.selection):
         session.say(call, f"This level is left out: {OTHER_ENGINE}.")
         return
-    parent = _parent(record)
-    with session.build_lock(in_lab=True), session.open_runner(call, drill, parent) as runner:
+    parent = _parent(record, paths)
+    with session.build_lock(paths, in_lab=True), session.open_runner(call, drill, parent) as runner:
         is_current = record is not None and record.is_built and _is_of(record, seed, drill)
         if record and is_current and not call.flags["again"] and not session.is_gone(call, runner):
             session.restore_faults(call, runner, is_solved=record.is_solved)
@@ -99,22 +102,22 @@ def _is_of(record: IncidentRecord, seed: int, drill: Drill) -> bool:
     return record.seed == seed and record.variant_name in drill.names
 
 
-def _earlier_variant(name: str) -> VariantRecord | None:
+def _earlier_variant(name: str, paths: LabPaths) -> VariantRecord | None:
     """Return the variant that the student has had before, in this lab or in one that is gone."""
     with suppress(LabkitError, OSError, ValueError):
         if is_grading():
             return replayed_variants().get(name)
-        if record := read_incident(name):
+        if record := read_incident(name, paths):
             return record.variant
         return saved_variants(read_notebook(Path(f"{_exercise_name()}.ipynb"))).get(name)
     return None
 
 
-def _parent(record: IncidentRecord | None) -> str:
+def _parent(record: IncidentRecord | None, paths: LabPaths) -> str:
     """Return where the incident's directory belongs. A terminal may be anywhere."""
     if record is None:
         return str(session.working_directory())
-    owner, directory = history.opened_exercise()
+    owner, directory = history.opened_exercise(paths)
     # The record's path is outdated once the course has been moved or copied.
     return str(directory if owner and directory.is_dir() else record.parent)
 
@@ -164,20 +167,22 @@ def _build(
     )
     if call.flags["again"]:
         if earlier:  # if this process is killed, the incident's cell builds it
-            save_incident(replace(earlier, is_built=False))
+            save_incident(replace(earlier, is_built=False), runner.paths)
         runner.remove(with_work=True)
     if earlier:
         note_restart(_restart_of(name, runner))
     with files_set_aside(runner.directory):
         if earlier and not (call.flags["again"] and _is_of(earlier, seed, drill)):
-            _remove(offer.drill(earlier.seed, earlier.variant), Path(earlier.parent))
+            _remove(
+                offer.drill(earlier.seed, earlier.variant), Path(earlier.parent), runner.selection
+            )
         runner.ensure_unused()
         # Saved first, so that the next run cleans up if this process is killed.
-        save_incident(record)
+        save_incident(record, runner.paths)
         with session.removed_on_failure(runner):
             runner.build()
     record = replace(record, is_built=True, observation=runner.observation)
-    save_incident(record)
+    save_incident(record, runner.paths)
     return record
 
 
@@ -193,8 +198,8 @@ def _restart_of(name: str, runner: Runner) -> Restart:
     )
 
 
-def _remove(drill: Drill, parent: Path) -> None:
-    with closing(Runner(drill, parent)) as runner:
+def _remove(drill: Drill, parent: Path, selection: Selection) -> None:
+    with closing(Runner(drill, parent, selection)) as runner:
         runner.remove()
 
 

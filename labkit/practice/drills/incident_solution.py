@@ -13,6 +13,7 @@ import yaml
 
 from labkit.base.errors import LabkitError
 from labkit.base.polling import wait_until
+from labkit.client.selection import Selection
 from labkit.client.targets.selection import is_lab_selected
 from labkit.practice.drills import session
 from labkit.practice.drills.drill import Drill
@@ -26,11 +27,12 @@ _SETTLE_S = 60.0
 
 def find_evidence(name: str, seed: int) -> str:
     """Run and print the diagnosis of a seed's variant. Return the evidence in its output."""
-    if not is_lab_selected():
+    selection = Selection.from_environment()
+    if not is_lab_selected(selection):
         return ""
-    drill = own_drill(name, seed)
+    drill = own_drill(name, seed, selection.paths)
     evidence = evidence_of(drill)
-    with _runner(drill) as runner:
+    with _runner(drill, selection) as runner:
         # After an earlier run, and in a hand-in, the files are already repaired.
         if drill.scene.redeploy and runner.has_edited_files():
             runner.write(drill.given_files(broken=True))  # edited files go to the trash
@@ -45,10 +47,11 @@ def find_evidence(name: str, seed: int) -> str:
 
 def repair(name: str, seed: int) -> None:
     """Run and print the repair of a seed's variant, and wait for its effect."""
-    if not is_lab_selected():
+    selection = Selection.from_environment()
+    if not is_lab_selected(selection):
         return
-    drill = own_drill(name, seed)
-    with _runner(drill) as runner:
+    drill = own_drill(name, seed, selection.paths)
+    with _runner(drill, selection) as runner:
         _print(repair_cells(drill), runner.repair())
         wait_until(lambda: drill.is_solved(runner.world), _SETTLE_S, every_s=0.5)
 
@@ -125,9 +128,9 @@ def _print(cells: list[str], output: str) -> None:
 
 
 @contextmanager
-def _runner(drill: Drill) -> Iterator[Runner]:
+def _runner(drill: Drill, selection: Selection) -> Iterator[Runner]:
     """Yield a runner. As with a magic, a failure is printed, so that Check can say more."""
-    with closing(Runner(drill, Path.cwd())) as runner:
+    with closing(Runner(drill, Path.cwd(), selection)) as runner:
         try:
             yield runner
         except LabkitError as error:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.polling import wait_until
+from labkit.client.selection import Selection
 from labkit.lessons.checks.checks import Verdict
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.incident import evidence_of, own_drill
@@ -23,8 +24,10 @@ _OUTPUT_LINES = 8
 
 def prove(name: str, seed: int, cell_s: float) -> None:
     """Build, judge and repair a seed's variant. Record what is wrong, or "", as PROBLEM."""
+    selection = Selection.from_environment()  # the sandbox's cell calls this
     try:
-        with closing(Runner(own_drill(name, seed), Path.cwd())) as runner:
+        drill = own_drill(name, seed, selection.paths)
+        with closing(Runner(drill, Path.cwd(), selection)) as runner:
             _build(runner, cell_s)
             _require_secret_evidence(runner)
             _repair(runner)

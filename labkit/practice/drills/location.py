@@ -10,34 +10,36 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import replace
-from functools import wraps
+from functools import partial, wraps
 from typing import TypeVar
 
 from labkit.client import LabClient, ensure_daemon, inherited
 from labkit.client.lab_selection import (
     current_name,
     find_lab,
-    selected,
+    in_lesson_lab,
     title_of,
 )
 from labkit.client.lesson_labs import use
 from labkit.commands.grammar.tree import Call
 from labkit.practice.drills.current import stored_lab
 from labkit.practice.drills.session import program, say
-from labkit.records.labs.labs import PRACTICE, current_lab, is_enabled
+from labkit.records.labs.labs import PRACTICE, is_enabled
 
 _T = TypeVar("_T")
 
 
 @contextmanager
 def in_lab(call: Call, name: str) -> Iterator[Call]:
-    """Select and resume a lab until the block ends, and provide `call` with a client of it."""
-    if name == current_name():
+    """Resume a lab, and provide `call` with a client of it until the block ends."""
+    paths = call.selection.paths
+    if name == current_name(paths):
         yield call
         return
-    lab = find_lab(name)
-    with selected(lab), closing(LabClient(timeout_s=None)) as client:
-        client.wake = ensure_daemon
+    lab = find_lab(name, paths)
+    selection = in_lesson_lab(call.selection, lab)
+    with closing(LabClient(selection, timeout_s=None)) as client:
+        client.wake = partial(ensure_daemon, selection.paths)
         if lab:
             use(lab)
         yield replace(call, client=client)
@@ -49,11 +51,13 @@ def in_lab_of(command: str) -> Callable[[Callable[[Call], _T]], Callable[[Call],
     def decorate(handler: Callable[[Call], _T]) -> Callable[[Call], _T]:
         @wraps(handler)
         def run(call: Call) -> _T:
-            with in_lab(call, stored_lab(command) or current_name()) as redirected:
+            paths = call.selection.paths
+            current = current_name(paths)
+            with in_lab(call, stored_lab(command, paths) or current) as redirected:
                 result = handler(redirected)
-            name = stored_lab(command)
-            if name and name != current_name() and program(call) == "labkit":
-                here = title_of(current_name())
+            name = stored_lab(command, paths)
+            if name and name != current and program(call) == "labkit":
+                here = title_of(current)
                 say(call, "", f"The {command} is in {title_of(name)}, but this shell uses {here}:")
                 say(call, f'    eval "$(labkit env {name})"')
             return result
@@ -65,19 +69,19 @@ def in_lab_of(command: str) -> Callable[[Callable[[Call], _T]], Callable[[Call],
 
 def announce(call: Call, command: str) -> None:
     """Tell a shell outside `practice` where its new drill or exam is."""
+    current = current_name(call.selection.paths)
     if program(call) == "labkit":
         name_ignored_settings(call, command)
-    if program(call) == "labkit" and is_enabled() and current_name() != PRACTICE:
+    if program(call) == "labkit" and is_enabled() and current != PRACTICE:
         call.surface.hint(
-            f"This {command} is in {title_of(current_name())}, which this shell uses. To keep the "
+            f"This {command} is in {title_of(current)}, which this shell uses. To keep the "
             f'next one apart, first run: eval "$(labkit env {PRACTICE})"'
         )
 
 
 def name_ignored_settings(call: Call, command: str, env: str = "labkit env") -> None:
     """Name the settings that a drill or an exam sets aside. It cannot change its shell's."""
-    with selected(current_lab()):
-        settings = inherited.set_aside(needs_lab=True)
+    _, settings = inherited.for_lesson(call.selection, needs_lab=True)
     if settings and program(call) == "labkit":
         call.surface.err(
             f"This {command} ignores {settings}, but your own commands in this shell do not. "

@@ -14,6 +14,7 @@ from pathlib import Path
 from random import Random
 from typing import Any, Literal, NamedTuple
 
+from labkit.base.lab.paths import LabPaths
 from labkit.lessons.checks.availability import expect_available
 from labkit.lessons.checks.checks import Check, Verdict, verdicts_of
 from labkit.lessons.checks.state.commands import recording
@@ -311,6 +312,8 @@ class App:
     world: World
     scene: Scene
     values: Mapping[str, str]
+    paths: LabPaths | None = None
+    """The lab's directories, where a Runner judges it."""
     _shells: dict[str, list[Shell]] = field(default_factory=dict)
 
     def __getitem__(self, name: str) -> str:

@@ -16,7 +16,6 @@ from collections.abc import Callable
 from pathlib import Path
 
 from labkit.base.files.stored_file import replace_file
-from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.client import LabClient
 from labkit.practice.drills.drill import Drill
@@ -33,13 +32,13 @@ _ANY = "any"
 
 
 class RelapseRecord:
-    """One drill's record in the selected lab. `query` runs a script and returns its output."""
+    """One drill's record in the client's lab. `query` runs a script and returns its output."""
 
     def __init__(
         self, drill: Drill, directory: Path, lab: LabClient, query: Callable[[str], str]
     ) -> None:
         self._drill, self._directory, self._lab, self._query = drill, directory, lab, query
-        self._paths = LabPaths.from_environment()
+        self._paths = lab.selection.paths
         self._path = record_path(self._paths, drill.values["app"])
         read_records(self._paths, drill.values["app"])  # a later labkit's must not be overwritten
         is_lesson = self._paths != self._paths.own

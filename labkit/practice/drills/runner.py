@@ -25,9 +25,11 @@ from labkit.base.kubeapi.programs import find_program
 from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client import Client, LabClient
+from labkit.client.actor import OWNER_VARIABLE
 from labkit.client.kustomize import require_kubectl
 from labkit.client.ownership import record
-from labkit.client.ownership.actor import OWNER_VARIABLE, acting_for
+from labkit.client.selection import Selection
+from labkit.client.trash import notice
 from labkit.commands import docker_cli, kubectl
 from labkit.commands.lab import gateway
 from labkit.commands.lab.locked_images import prefer_locked
@@ -41,10 +43,10 @@ from labkit.lessons.recording.incident_restarts import is_named_after
 from labkit.practice.drills.catalog.shop import PAGE, WRONG_PAGE
 from labkit.practice.drills.cleanup import file_entry, owner_of, remove_drill, trash_edited
 from labkit.practice.drills.drill import DEPLOY_SCRIPT, Drill
-from labkit.practice.drills.model import App, Need, Variant
+from labkit.practice.drills.model import Need, Variant
 from labkit.practice.drills.relapse import RelapseRecord
 from labkit.practice.drills.scripts import command_lines
-from labkit.records.labs.labs import current_lab
+from labkit.records.labs.labs import lab_at
 
 _READY_S = 60.0
 _POLL_S = 0.2
@@ -54,7 +56,7 @@ _INTERRUPTED = 130
 _POD_EVENT = r"(?m)^.* Pod/(\S+) .*\n"
 _NO_SERVER = re.compile("can't connect|bad address")
 _UNTIL = re.compile(r"labkit until (.*?) -- (.*)")
-_UPSTREAM = ["kube", "start", "--upstream"]
+_LABKIT = [sys.executable, "-P", "-m", "labkit.cli"]
 _PREAMBLE = re.compile(r"(?ms)\A#!/bin/sh\n.*?^docker\(\) .*?$")
 """What `_file_text` adds to a script for the learner's shell."""
 
@@ -74,17 +76,24 @@ def _split_off(words: list[str], *operator: str) -> tuple[list[str], str]:
     return (words[:start], words[-1]) if tuple(words[start:-1]) == operator else (words, "")
 
 
-def _run_program(command: list[str], stdin: str) -> tuple[int, BufferSurface]:
-    result = subprocess.run(command, input=stdin, capture_output=True, text=True, check=False)
+def _run_program(command: list[str], stdin: str, selection: Selection) -> tuple[int, BufferSurface]:
+    result = subprocess.run(
+        command,
+        input=stdin,
+        env=selection.environment(),
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     surface = BufferSurface()
     surface.out(result.stdout)
     surface.err(result.stderr)
     return result.returncode, surface
 
 
-def _file_text(name: str, text: str, owner: str) -> str:
+def _file_text(name: str, text: str, owner: str, paths: LabPaths) -> str:
     """Return a file as the learner gets it. A script's `docker` is labkit's, from any shell."""
-    lab = current_lab()
+    lab = lab_at(paths)
     variables = {OWNER_VARIABLE: owner, **(lab.environment() if lab else {})}
     exports = " ".join(f"{name}={shlex.quote(value)}" for name, value in variables.items())
     preamble = (
@@ -96,20 +105,23 @@ def _file_text(name: str, text: str, owner: str) -> str:
 
 
 class Runner:
-    """One drill in this lab. Its files are in `directory`."""
+    """One drill in the selected lab. Its files are in `directory`."""
 
     NO_EFFECT = "the incident's fault has no effect"
 
-    def __init__(self, drill: Drill, parent: Path, world: World | None = None) -> None:
-        self.drill = drill
-        self._paths = LabPaths.from_environment()
-        self._docker = Client(f"unix://{self._paths.docker_socket}")
+    def __init__(
+        self, drill: Drill, parent: Path, selection: Selection, world: World | None = None
+    ) -> None:
+        self.selection, self.paths = selection, selection.paths
+        self.drill = drill = drill.in_lab(selection.paths)
+        self._docker = Client.of_lab(selection)
         self._docker.is_default = True  # as for the learner, Swarm's commands go to a manager
-        self._lab = LabClient(timeout_s=None)
+        # The cluster that it starts outlives the drill, whoever's cell builds that.
+        self._lab = LabClient(selection.acting_for(None), timeout_s=None)
         self._kube_clients: dict[Any, Any] = {}
-        self.world = world or local_world("drill", seed=drill.seed)
+        self.world = world or local_world("drill", selection=selection, seed=drill.seed)
         if not drill.scene.redeploy:
-            parent = self._paths.home / "drills"
+            parent = self.paths.home / "drills"
         self.directory = (drill.parent or parent) / drill.values["directory"]
         self.observation = ""
         """What a visitor got in place of the page, once the drill was built."""
@@ -142,12 +154,12 @@ class Runner:
                 text = read_text(self.directory / args[0])
                 output += self.run(_PREAMBLE.sub("", text), check=check)
                 continue
-            with acting_for(owner_of(self.drill)):
-                code, surface = self._run_command(program, args, stdin)
-                for _ in range(_RETRIES):
-                    # Swarm refuses an update if the service changed after the client read it.
-                    if "update out of sequence" in surface.stderr:
-                        code, surface = self._run_command(program, args, stdin)
+            code, surface = self._run_command(program, args, stdin)
+            for _ in range(_RETRIES):
+                # Swarm refuses an update if the service changed after the client read it.
+                if "update out of sequence" in surface.stderr:
+                    code, surface = self._run_command(program, args, stdin)
+            notice.flush()
             if code == _INTERRUPTED:  # the clients turn Ctrl-C into an exit status
                 raise KeyboardInterrupt
             if code and check:
@@ -168,25 +180,28 @@ class Runner:
             raise CommandError(f"`{line}` did not show the expected state", hint="%lab doctor")
 
     def _run_command(self, program: str, args: list[str], stdin: str) -> tuple[int, BufferSurface]:
+        selection = self.selection.acting_for(owner_of(self.drill))
         surface = BufferSurface(stdin=BytesIO(stdin.encode()))
         if program == "docker":
-            code = docker_cli.main(args, client=self._docker, surface=surface, cwd=self.directory)
-            return code, surface
+            client = self._docker.with_selection(selection)
+            return docker_cli.main(
+                args, client=client, surface=surface, cwd=self.directory
+            ), surface
         if program == "labkit":
-            return _run_program([sys.executable, "-P", "-m", "labkit.cli", *args], stdin)
+            return _run_program([*_LABKIT, *args], stdin, selection)
         # The lab's kubeconfig is named, because KUBECONFIG may lead to a real cluster.
-        args = ["--kubeconfig", str(self._paths.kubeconfig), *args]
+        args = ["--kubeconfig", str(self.paths.kubeconfig), *args]
         if program == "helm":
             if (helm := find_program("helm")) is None:
                 raise CommandError("helm is not installed", hint="labkit tools install helm")
-            return _run_program([helm, *args], stdin)
+            return _run_program([helm, *args], stdin, selection)
         if CommandLine([program, *args]).needs_kustomize:
-            require_kubectl(self._paths)  # its absence must not pass for the effect of a fault
+            require_kubectl(self.paths)  # its absence must not pass for the effect of a fault
         code = kubectl.main(
             args,
             surface=surface,
             cwd=self.directory,
-            paths=self._paths,
+            selection=selection,
             known=self._kube_clients,
         )
         return code, surface
@@ -194,14 +209,19 @@ class Runner:
     def contents(self, files: dict[str, str]) -> dict[str, bytes]:
         """Return the application's files as they are written."""
         owner = owner_of(self.drill)
-        return {name: _file_text(name, text, owner).encode() for name, text in files.items()}
+        return {
+            name: _file_text(name, text, owner, self.paths).encode() for name, text in files.items()
+        }
 
     def write(self, files: dict[str, str]) -> None:
         """Write the application's files."""
         owner = owner_of(self.drill)
         contents = {self.directory / name: data for name, data in self.contents(files).items()}
-        record.add(*(file_entry(owner, path, content) for path, content in contents.items()))
-        trash_edited(owner, self.directory, files)
+        record.add(
+            *(file_entry(owner, path, content) for path, content in contents.items()),
+            paths=self.paths,
+        )
+        trash_edited(owner, self.directory, files, self.paths)
         try:
             self.directory.mkdir(parents=True, exist_ok=True)
             for path, content in contents.items():
@@ -264,10 +284,10 @@ class Runner:
         """Deploy the application, and wait until a fault shows and the rest of it runs."""
         drill = self.drill
         self.relapses.watch([])
-        prefer_locked("busybox")
+        prefer_locked("busybox", self.selection)
         self.write(drill.given_files(broken=broken))
         if "gateway" in drill.needs:
-            gateway.enable(str(self._paths.kubeconfig))
+            gateway.enable(str(self.paths.kubeconfig), selection=self.selection)
         if drill.scene.platform == "swarm":
             self._start_swarm()
         self.run(drill.prepare)
@@ -341,7 +361,7 @@ class Runner:
 
     def _is_ready(self) -> bool:
         # A deployment that failed for this reason would pass for the fault, or never be ready.
-        require_free_space("build the drill", self._paths.home)
+        require_free_space("build the drill", self.paths.home)
         faults = self.drill.faults
         page = self.drill.judge(PAGE, self.world)  # also leaves a trace in the logs
         if self.drill.values["client"] in page.found:
@@ -415,13 +435,13 @@ class Runner:
                 self.run(fault.undo, check=False)
         if state != "absent":
             self._start_cluster()  # a damaged control plane works only after the undo
-            app = App(self.world, self.drill.scene, self.drill.values)
+            app = self.drill.app(self.world)
             for disturbance in self.drill.disturbances:  # of a check that was killed
                 disturbance.undo(app)
             if is_built and scene.restoration:
                 self.run(scene.restoration(app), check=False)
         self.relapses.remove()
-        return remove_drill(self.drill, self.directory, with_work=with_work)
+        return remove_drill(self.drill, self.directory, self.selection, with_work=with_work)
 
     def has_docker_objects(self) -> bool:
         """Return whether the lab has any container, network, volume, image or node of the drill."""
@@ -437,13 +457,13 @@ class Runner:
         return False
 
     def _start_cluster(self) -> None:
-        with acting_for(None):  # it outlives the drill, whoever's cell starts it
-            if "upstream-kubernetes" in self.drill.needs:
-                code, surface = self._run_command("labkit", _UPSTREAM, "")
-                if code:
-                    raise CommandError(f"cannot start the cluster: {surface.stderr.strip()}")
-            else:
-                self._lab.json("POST", "/v1/kube", {"nodes": 0, "hollow": 0})
+        if "upstream-kubernetes" in self.drill.needs:
+            command = [*_LABKIT, "kube", "start", "--upstream"]
+            code, surface = _run_program(command, "", self._lab.selection)
+            if code:
+                raise CommandError(f"cannot start the cluster: {surface.stderr.strip()}")
+        else:
+            self._lab.json("POST", "/v1/kube", {"nodes": 0, "hollow": 0})
 
     def _start_swarm(self) -> None:
         """Start a swarm, unless the lab has one, such as the exercise's own."""

@@ -7,12 +7,13 @@ import secrets
 import shlex
 import textwrap
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
+from functools import wraps
 from html import escape
 from itertools import groupby
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from labkit.base.errors import Conflict, LabkitError
 from labkit.base.files.stored_file import lock_file
@@ -20,7 +21,6 @@ from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
 from labkit.base.polling import wait_until
 from labkit.client import Client, inherited
-from labkit.client.lab_selection import selected
 from labkit.commands.grammar.tree import Call
 from labkit.commands.surface import Table
 from labkit.lessons.checks.card import Remark, printable
@@ -36,9 +36,9 @@ from labkit.practice.drills.incident_file import load_incidents
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.upgrade import upgrade_relapse_record
 from labkit.records.course.course_directory import course_files
-from labkit.records.labs.labs import current_lab
 from labkit.views.common.style import as_code, with_style
 
+_T = TypeVar("_T")
 _RESTART_S = 20.0
 _LABEL = re.compile(r"^(Task|Report|Earlier report|Evidence):")
 
@@ -153,20 +153,20 @@ def open_runner(call: Call, drill: Drill, parent: str) -> Iterator[Runner]:
     """Start the lab if necessary, and yield a runner. Raises Conflict for another engine."""
     if working_directory() is None:
         raise Conflict("the working directory no longer exists", hint="cd ..")
-    with selected(current_lab()):
-        if not inherited.is_in_lesson():
-            inherited.set_aside()
-        client = Client.from_environment()
-        is_on_swarm = drill.is_incident and drill.scene.platform == "swarm"
-        works_on_nodes = is_on_swarm or "nodes" in drill.needs
-        if not (client.is_local_lab or (works_on_nodes and client.lab_node)):
-            raise Conflict(
-                "drills run on the lab host, but docker points at another engine",
-                hint="unset DOCKER_HOST, or: %docker context use default",
-            )
-        call.client.json("GET", "/v1/status")
-        with closing(Runner(drill, Path(parent))) as runner:
-            yield runner
+    selection = call.selection
+    if not selection.is_in_lesson:
+        selection, _ = inherited.for_lesson(selection)
+    client = Client.selected(selection)
+    is_on_swarm = drill.is_incident and drill.scene.platform == "swarm"
+    works_on_nodes = is_on_swarm or "nodes" in drill.needs
+    if not (client.is_local_lab or (works_on_nodes and client.lab_node)):
+        raise Conflict(
+            "drills run on the lab host, but docker points at another engine",
+            hint="unset DOCKER_HOST, or: %docker context use default",
+        )
+    call.client.json("GET", "/v1/status")
+    with closing(Runner(drill, Path(parent), selection)) as runner:
+        yield runner
 
 
 @contextmanager
@@ -181,13 +181,12 @@ def removed_on_failure(runner: Runner) -> Iterator[None]:
 
 
 @contextmanager
-def build_lock(*, in_lab: bool = False) -> Iterator[None]:
+def build_lock(paths: LabPaths, *, in_lab: bool = False) -> Iterator[None]:
     """Hold the right to build, so that a build in progress is not taken for an interrupted one.
 
     With `in_lab`, other labs may build meanwhile. The kernel releases the lock of a killed process.
     Raises Conflict if another process holds it.
     """
-    paths = LabPaths.from_environment()
     home = paths.home if in_lab else paths.own.home
     home.mkdir(mode=0o700, parents=True, exist_ok=True)
     with (home / "drills.lock").open("a") as file:
@@ -197,6 +196,17 @@ def build_lock(*, in_lab: bool = False) -> Iterator[None]:
                 hint="wait until it ends, and run this command again",
             )
         yield
+
+
+def with_build_lock(handler: Callable[[Call], _T]) -> Callable[[Call], _T]:
+    """Return a command's handler that holds `build_lock`."""
+
+    @wraps(handler)
+    def run(call: Call) -> _T:
+        with build_lock(call.selection.paths):
+            return handler(call)
+
+    return run
 
 
 def is_gone(call: Call, runner: Runner) -> bool:
@@ -258,7 +268,7 @@ def describe(call: Call, drill: Drill, parent: str, observation: str = "") -> st
 
     `observation` is what a visitor got when the drill was built.
     """
-    scene = drill.scene
+    drill, scene = drill.in_lab(call.selection.paths), drill.scene
     lines = [drill.description, ""]
     has_outage = any(fault.breaks is PAGE for fault in drill.faults)
     for fault in drill.faults:

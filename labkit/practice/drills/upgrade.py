@@ -12,6 +12,7 @@ from labkit.client.ownership.record import OwnershipEntry
 from labkit.records.labs.incident_records import INCIDENT_VERSION, IncidentRecord
 
 if TYPE_CHECKING:
+    from labkit.base.lab.paths import LabPaths
     from labkit.practice.drills.relapse import RelapseRecord
     from labkit.practice.drills.variants import Offer
 
@@ -35,15 +36,17 @@ def upgrade_relapse_record(record: RelapseRecord) -> None:
         record.mark_healed(record.faults)
 
 
-def upgrade_ownership(owner: str, app: str, found: list[OwnershipEntry]) -> list[OwnershipEntry]:
+def upgrade_ownership(
+    owner: str, app: str, found: list[OwnershipEntry], paths: LabPaths
+) -> list[OwnershipEntry]:
     """Return the objects `found` by name, with the swarm of a drill that recorded no objects.
 
     Every Swarm drill has the config APP-server.
     """
     names = {entry.name for entry in found if entry.kind == "config"}
-    if f"{app}-server" not in names or ownership.entries(owner):
+    if f"{app}-server" not in names or ownership.entries(owner, paths):
         return found
-    engine = node_engine("default")
+    engine = node_engine("default", paths)
     with closing(engine.client):
         cluster = engine.send("GET", "/info")["Swarm"]["Cluster"]["ID"]
     swarm = OwnershipEntry(owner, step="", kind="swarm", place="default", id=cluster, name="")

@@ -21,8 +21,8 @@ import yaml
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.files.text_files import read_text
 from labkit.base.kubeapi.quantity import exact
-from labkit.base.lab.paths import LabPaths
 from labkit.client.kustomize import build_confined
+from labkit.client.selection import Selection
 from labkit.commands import kubectl
 from labkit.commands.surface import BufferSurface
 from labkit.lessons.checks.checks import Verdict, expect, expect_all
@@ -257,9 +257,9 @@ def _routes(title: str, page: str, *options: str) -> Goal:
 
 
 def _kubectl(app: App, *words: str) -> BufferSurface:
-    surface, paths = BufferSurface(), LabPaths.from_environment()
-    args = ["--kubeconfig", str(paths.kubeconfig), *words]
-    kubectl.main(args, surface=surface, cwd=_directory(app), paths=paths)
+    assert app.paths is not None
+    surface, args = BufferSurface(), ["--kubeconfig", str(app.paths.kubeconfig), *words]
+    kubectl.main(args, surface=surface, cwd=_directory(app), selection=Selection(app.paths))
     return surface
 
 
