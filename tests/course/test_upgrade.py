@@ -14,6 +14,7 @@ import sys
 import sysconfig
 import venv
 from contextlib import closing, contextmanager
+from dataclasses import replace
 from pathlib import Path
 
 import nbformat
@@ -27,6 +28,7 @@ from labkit.instructor.authoring.course.walkthrough import Walkthrough
 from labkit.lessons.outline.lesson import read_lesson
 from labkit.lessons.progress.store import chosen_route, milestones_done, parts_done, steps_done
 from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.lessons.tutor.upgrade_advice import changed_output_warning
 from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import course_files
 from labkit.records.course.markup import source_of
@@ -677,10 +679,16 @@ def test_a_published_chapter_passes_its_own_checks(published, name, tmp_path, mo
     path = tmp_path / f"copy/notebooks/{name}.ipynb"
     monkeypatch.chdir(path.parent)
     assert course_files() == tmp_path / "copy/.course"
-    walk = Walkthrough(load_lesson(name[:2]), path)
+    lesson = load_lesson(name[:2])
+    outdated = [part for part in lesson.parts if changed_output_warning(lesson, part.number)]
+    assert bool(outdated) == (name == "11-consensus")
+    others = tuple(part for part in lesson.parts if part not in outdated)
+    walk = Walkthrough(replace(lesson, parts=others), path)
     walk.answers_to = lambda gap: ((), [gap.text])
     with closing(Kernel(path.parent, os.environ | {"JPY_SESSION_NAME": str(path)})) as kernel:
         walk.give_all_answers(kernel)
+        for part in outdated:
+            assert "publish again" in kernel.run(walk.sources[part.id], part.id).text
     assert not walk.problems, "\n".join(walk.problems)
 
 

@@ -21,7 +21,7 @@ from labkit.lessons.checks.checks import (
 from labkit.lessons.checks.expectations import expect_command, expect_image, expect_running
 from labkit.lessons.outline.lesson import Lesson, Premise, Step, Wait, WrongAnswer, read_lesson
 from labkit.lessons.tutor.attempt import Attempt
-from labkit.lessons.tutor.outdated import refuse_checks_in_metadata
+from labkit.lessons.tutor.upgrade_advice import refuse_checks_in_metadata
 from labkit.records.course.files import chapter_path
 from labkit.records.course.notebook_file import read_document
 from labkit.records.course.private_content import public_document

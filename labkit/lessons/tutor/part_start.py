@@ -12,7 +12,7 @@ from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.lessons.tutor.guide import Guide, guide_of, load_guide
 from labkit.lessons.tutor.needs import single_id_warning
 from labkit.lessons.tutor.next_images import prepare_next_images
-from labkit.lessons.tutor.outdated import changed_output_warning
+from labkit.lessons.tutor.upgrade_advice import changed_output_warning
 
 
 def enter_chapter(place: str, *, earlier: bool = False) -> None:

@@ -14,7 +14,7 @@ from labkit.lessons.outline.lesson import Gap, other_engines_note, read_lesson
 from labkit.lessons.tutor.attempt import Attempt
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.lessons.tutor.needs import describe_need
-from labkit.lessons.tutor.outdated import refuse_checks_in_metadata
+from labkit.lessons.tutor.upgrade_advice import refuse_checks_in_metadata
 from labkit.lessons.tutor.waits import with_waits
 from labkit.records.course.course_directory import course_files
 from labkit.records.course.files import chapter_document, chapter_path

@@ -6,11 +6,17 @@ from collections.abc import Mapping
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.manual import manual_page
 from labkit.lessons.cells.execution import omit_traceback
 from labkit.lessons.outline.lesson import Gap, Lesson
 from labkit.records.course.upgrade_published import is_published_before
 
-_OUTPUT_CHANGED_IN = {"lab raft": "0.11", "lab capture underlay": "0.8"}
+# The text by which a part depends on a command's output, that command, and the release of a change.
+_CHANGES = (
+    ("pre-candidate", "%lab raft", "0.11"),
+    ("lab raft", "%lab raft", "0.8"),
+    ("lab capture underlay", "%lab capture", "0.8"),
+)
 
 
 def refuse_checks_in_metadata(lesson: Lesson, document: Mapping[str, Any], name: str) -> None:
@@ -29,8 +35,9 @@ def refuse_checks_in_metadata(lesson: Lesson, document: Mapping[str, Any], name:
             error = InvalidParameter(
                 f"cannot use {name}.ipynb: the cell {step.id} has its checks or waits in its "
                 "metadata, where labkit no longer reads them",
-                hint=f"the chapter's author moves them to {name}.checks.py (docs/chapters.md, "
-                "“The checks file”) and publishes again. Your answers and progress are kept",
+                hint=f"the chapter's author moves them to {name}.checks.py, as "
+                f"{manual_page('chapters.md')} describes, and publishes again. Your answers and "
+                "progress are kept",
             )
             omit_traceback(error)
             raise error
@@ -38,12 +45,15 @@ def refuse_checks_in_metadata(lesson: Lesson, document: Mapping[str, Any], name:
 
 def changed_output_warning(lesson: Lesson, part: int) -> str:
     """Return a warning if a part's text and checks expect a command's former output, or ""."""
-    code = "\n".join(step.source for step in lesson.steps if step.part == part)
-    for command, release in _OUTPUT_CHANGED_IN.items():
-        if command in code and is_published_before(release):
+    texts = []
+    for step in lesson.steps:
+        if step.part == part:
+            texts += [step.source, step.explanation, *(wait.until for wait in step.waits)]
+    for sign, command, release in _CHANGES:
+        if any(sign in text for text in texts) and is_published_before(release):
             return (
                 f"This course was published before labkit {release}, which changed the output of "
-                f"`%{command}`. So the text may differ from what you see, and a wait or a check "
+                f"`{command}`. So the text may differ from what you see, and a wait or a check "
                 "may fail through no fault of yours. Ask your instructor to upgrade labkit and "
                 "publish again, and then open the course again."
             )

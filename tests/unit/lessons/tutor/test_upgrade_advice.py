@@ -7,7 +7,7 @@ import pytest
 from labkit.base.errors import InvalidParameter
 from labkit.lessons.outline.lesson import read_lesson
 from labkit.lessons.tutor.chapter_checks import load_lesson
-from labkit.lessons.tutor.outdated import changed_output_warning
+from labkit.lessons.tutor.upgrade_advice import changed_output_warning
 from labkit.records.course.course_copy import MARK
 from labkit.records.course.notebook_file import read_document
 from tests.support.releases import RELEASES, extract
@@ -51,6 +51,8 @@ def test_the_chapter_opens_once_its_checks_file_describes_the_cell(metadata, des
     [
         ("11-consensus", "0.10.0", "0.10.0", True),
         ("11-consensus", "0.10.0", "0.11.0", False),
+        ("11-consensus", "0.9.0", "0.9.0", True),
+        ("12-swarm", "0.10.0", "0.10.0", False),
         ("13-overlays", "0.7.0", "0.7.0", True),
         ("13-overlays", "0.7.0", None, True),
         ("13-overlays", "0.8.0", "0.8.0", False),
@@ -60,10 +62,8 @@ def test_the_chapter_opens_once_its_checks_file_describes_the_cell(metadata, des
 def test_a_part_that_expects_former_output_says_so(
     chapter, release, publisher, is_warned, tmp_path, monkeypatch
 ):
-    name = f"notebooks/{chapter}.ipynb"
-    lesson = read_lesson(
-        chapter[:2], read_document(extract(RELEASES[release], tmp_path, name) / name)
-    )
+    notebooks = extract(RELEASES[release], tmp_path, f"notebooks/{chapter}.*") / "notebooks"
+    lesson = load_lesson(chapter[:2], notebooks / f"{chapter}.ipynb")
     monkeypatch.chdir(tmp_path)
     (tmp_path / MARK).write_text("{}")
     (tmp_path / ".course").mkdir()
