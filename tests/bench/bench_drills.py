@@ -17,6 +17,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 
+from labkit.client.selection import Selection
 from labkit.lessons.progress.store import TOPICS
 from labkit.practice.drills.drill import Drill, choose_drill
 from labkit.practice.drills.runner import Runner
@@ -25,7 +26,7 @@ from tests.lab.conftest import private_lab
 
 def time_until_ready(drill: Drill, parent: Path) -> float:
     """Build and remove a drill, and return the seconds that a learner would have waited."""
-    with closing(Runner(drill, parent)) as runner:
+    with closing(Runner(drill, parent, Selection.from_environment())) as runner:
         runner.run("docker pull -q busybox")
         runner.ensure_unused()  # starts the cluster
         started = time.perf_counter()

@@ -141,10 +141,10 @@ def run_practice(notebook: NotebookKernel, words: list[str], surface: NotebookSu
         notebook.selection = visits.end_visit(notebook.selection)
         return run(args, notebook.lab(), surface, prog="%lab")
     is_starting = first in ("start", *TOPICS) or first.startswith("-")
-    name = _lab_for_new(args, paths) if is_starting else stored_lab(command)
+    name = _lab_for_new(args, paths) if is_starting else stored_lab(command, paths)
     notebook.selection = visits.visit(name or current_name(paths), notebook.selection)
     try:
-        if is_starting or stored_lab(command):
+        if is_starting or stored_lab(command, paths):
             notebook.selection = begin_lesson(notebook.shell, notebook.selection)
         return run(args, notebook.lab(), surface, prog="%lab")
     finally:
@@ -165,7 +165,9 @@ def _leave_if_over(notebook: NotebookKernel, command: str, surface: NotebookSurf
 
     paths, visits = notebook.selection.paths, notebook.pipeline.stage(KernelLab)
     remaining = [
-        name for name in (command, "exam", "drill") if stored_lab(name) == current_name(paths)
+        name
+        for name in (command, "exam", "drill")
+        if stored_lab(name, paths) == current_name(paths)
     ]
     if remaining:
         visits.activity = remaining[0]

@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
 
+from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.lessons.copy.start_page import ContentsLine, entries, upcoming_milestone
 from labkit.lessons.outline.index import exercise_title, lesson_of
@@ -216,7 +217,7 @@ def _practice(course: Course) -> JsonDict:
         "title": "Drills",
         "path": DRILL_NOTEBOOK,
         "other_paths": drill_notebooks()[1:],
-        "has_drill": stored_lab("drill") is not None,
+        "has_drill": stored_lab("drill", LabPaths.from_environment()) is not None,
         "due_questions": sum(card.step is not None for card in due),
         "due_drills": _count_drills(due),
         "topics": [{"name": topic, "result": results.get(topic, "")} for topic in TOPICS],

@@ -16,6 +16,7 @@ from jupyter_server.utils import url_path_join
 from tornado import web
 
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
+from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import replace_surrogates
 from labkit.jupyter.server.request import ROUTE
 from labkit.records.course.course_copy import copy_around, last_copy
@@ -109,13 +110,15 @@ def _review_deck(request: _Handler) -> object:
     from labkit.practice.drills.deck import next_card
 
     copy = request.course_copy()
-    return {**next_card(copy), "folder": os.path.relpath(copy, request.root)}
+    deck = next_card(copy, LabPaths.from_environment())
+    return {**deck, "folder": os.path.relpath(copy, request.root)}
 
 
 def _review_answer(request: _Handler) -> object:
     from labkit.practice.drills.deck import answer_card
 
-    return answer_card(request.course_copy(), *request.texts("key", "choice"))
+    key, choice = request.texts("key", "choice")
+    return answer_card(request.course_copy(), key, choice, LabPaths.from_environment())
 
 
 _ROUTES = (

@@ -170,7 +170,7 @@ def _build(
             save_incident(replace(earlier, is_built=False), runner.paths)
         runner.remove(with_work=True)
     if earlier:
-        note_restart(_restart_of(name, runner))
+        note_restart(_restart_of(name, runner), runner.selection)
     with files_set_aside(runner.directory):
         if earlier and not (call.flags["again"] and _is_of(earlier, seed, drill)):
             _remove(

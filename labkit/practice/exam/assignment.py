@@ -15,6 +15,7 @@ from typing import Any
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
 from labkit.base.files.private_directory import make_private
 from labkit.base.files.text_files import read_text
+from labkit.client.selection import Selection
 from labkit.commands.grammar.tree import Call
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.grading.submissions.written import written_questions
@@ -67,7 +68,7 @@ cell_s = 120
 
 def build_task(seed: int, kinds: Sequence[str]) -> Runner:
     """In the grader's sandbox, build a student's variant in the working directory."""
-    runner = Runner(variant(seed, kinds, Path.cwd()), Path.cwd())
+    runner = Runner(variant(seed, kinds, Path.cwd()), Path.cwd(), Selection.from_environment())
     runner.ensure_unused()
     runner.build()
     return runner
@@ -86,7 +87,7 @@ def judge_task(world: World, kinds: Sequence[str]) -> list[Verdict]:
         raise world.not_gradable(f"cannot grade {_KUSTOMIZE}: {_UNFIT[_KUSTOMIZE]}")
     with tempfile.TemporaryDirectory() as parent:
         drill = variant(world.seed, kinds, Path(parent))
-        with closing(Runner(drill, Path(parent), world)) as runner:
+        with closing(Runner(drill, Path(parent), Selection.from_environment(), world)) as runner:
             for name in drill.scene.files:
                 path = runner.directory / name
                 path.parent.mkdir(parents=True, exist_ok=True)

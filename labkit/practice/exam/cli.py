@@ -266,7 +266,7 @@ def _ensure_built(call: Call, drill: Drill, number: int, state: PracticeState) -
     state["results"].setdefault(str(number), False)
 
 
-@session.build_lock()
+@session.with_build_lock
 def start(call: Call) -> None:
     """Run `exam start`."""
     if (previous := load_practice_state()) and not previous.get("finished"):
@@ -320,7 +320,7 @@ def status(call: Call) -> None:
 @in_lab_of(STATE_NAME)
 def task(call: Call) -> None:
     """Run `exam task`. A task is built when it is first opened, and stays until it is removed."""
-    with session.build_lock():
+    with session.build_lock(call.selection.paths):
         tasks, state = _current(call)
         number = _number(call, tasks)
         if not state.get("finished"):
@@ -336,7 +336,7 @@ def task(call: Call) -> None:
     say(call, session.describe(call, tasks[number], "", state["observations"].get(str(number), "")))
 
 
-@session.build_lock()
+@session.with_build_lock
 @in_lab_of(STATE_NAME)
 def submit(call: Call) -> None:
     """Run `exam submit`. As in an exam, the result is not shown."""
@@ -357,7 +357,7 @@ def submit(call: Call) -> None:
     say(call, f"Task {state['open']} is recorded ({_time_left(state)}).")
 
 
-@session.build_lock()
+@session.with_build_lock
 @in_lab_of(STATE_NAME)
 def finish(call: Call) -> None:
     """Run `exam finish`. Another run shows the same result."""
@@ -444,7 +444,7 @@ def _debrief(call: Call, drill: Drill, key: str, state: PracticeState) -> None:
             state["diagnoses"].setdefault(key, diagnosis)  # the learner's own comes first
             state["outputs"][key] = result
             save_state(STATE_NAME, state)
-    with closing(Runner(drill, Path())) as runner:
+    with closing(Runner(drill, Path(), call.selection)) as runner:
         diagnosis, result = state["diagnoses"].get(key, ""), state["outputs"].get(key, "")
         show_solution(call, runner, "", diagnosis, result)
 
@@ -457,7 +457,7 @@ def _open_copy(call: Call, drill: Drill) -> Iterator[Runner]:
         yield runner
 
 
-@session.build_lock()
+@session.with_build_lock
 @in_lab_of(STATE_NAME)
 def check(call: Call) -> int:
     """Run `exam check`. A success counts for review, and not for the score."""
@@ -476,7 +476,7 @@ def check(call: Call) -> int:
     return 0
 
 
-@session.build_lock()
+@session.with_build_lock
 @in_lab_of(STATE_NAME)
 def solution(call: Call) -> None:
     """Run `exam solution`."""
@@ -486,7 +486,7 @@ def solution(call: Call) -> None:
         replay(call, runner, "")
 
 
-@session.build_lock()
+@session.with_build_lock
 def remove(call: Call) -> None:
     """Run `exam remove`."""
     _remove_tasks(call)

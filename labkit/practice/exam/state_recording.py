@@ -12,6 +12,7 @@ from pathlib import Path
 
 from labkit.base.errors import LabkitError
 from labkit.client.lesson_labs import use
+from labkit.client.selection import Selection
 from labkit.lessons.checks.state.bounded_http import BoundedHttpClient, connect_unix
 from labkit.lessons.checks.state.snapshot import take_snapshot
 from labkit.lessons.checks.state.world import World
@@ -62,6 +63,7 @@ def _state_of(lab: LessonLab, drill: Drill | None) -> str:
     api = BoundedHttpClient(partial(connect_unix, lab.paths.lab_socket))
     if drill is None:
         return pack_state({"snapshot": take_snapshot(docker, api)})
-    with closing(Runner(drill, Path(), World(docker, api, seed=drill.seed))) as runner:
+    world = World(docker, api, seed=drill.seed)
+    with closing(Runner(drill, Path(), Selection.isolated(lab.paths), world)) as runner:
         verdicts = task_verdicts(drill, runner.check())
     return pack_state({"verdicts": list(map(asdict, verdicts))})

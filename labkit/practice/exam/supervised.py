@@ -81,7 +81,7 @@ def _time_left(recorder: Recorder) -> str:
     return f"{minutes} min left" if minutes > 0 else "time is up"
 
 
-@session.build_lock()
+@session.with_build_lock
 def start(call: Call) -> None:
     """Run `exam start`. In a directory with a journal, it continues that attempt."""
     paths = call.client.selection.paths
@@ -154,7 +154,7 @@ def status(call: Call) -> None:
     session.show_table(call, ("TASK", "POINTS", "RECORDED STEPS", "STATE"), rows)
 
 
-@session.build_lock()
+@session.with_build_lock
 def task(call: Call) -> None:
     """Run `exam task`."""
     recorder = _running(call)
@@ -199,7 +199,10 @@ def _build(call: Call, recorder: Recorder, task: ExamTask) -> None:
     if task.kinds:
         drill = variant(seed, task.kinds, folder)
         use(lab)
-        with recorder.task_lab(lab), closing(Runner(drill, folder)) as runner:
+        with (
+            recorder.task_lab(lab) as selection,
+            closing(Runner(drill, folder, selection)) as runner,
+        ):
             runner.ensure_unused()
             runner.build()
         app, observation = drill.values["app"], runner.observation
@@ -286,7 +289,7 @@ def refuse(call: Call) -> None:
     )
 
 
-@session.build_lock()
+@session.with_build_lock
 def finish(call: Call) -> None:
     """Run `exam finish`. It needs no lab, and in the exam's directory it can run again."""
     paths = call.client.selection.paths

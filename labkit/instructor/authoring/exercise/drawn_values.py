@@ -10,7 +10,6 @@ from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.variants import Offer
 
 _SAMPLE_SEEDS = range(1, 21)
-_LAB_PATHS = ("files", "kubeconfig")
 """The placeholders that are not drawn: each lab has its own."""
 
 
@@ -23,8 +22,6 @@ def drawn_values(offer: Offer) -> dict[str, str]:
         ]
         samples = [drill.values for drill in drills]
         for name in samples[0]:
-            if name in _LAB_PATHS:
-                continue
             values = ascii([sample.get(name) for sample in samples])
             digests[f"{variant} <{name}>"] = hashlib.sha256(values.encode()).hexdigest()[:12]
     return digests

@@ -18,6 +18,7 @@ import pytest
 
 from labkit.base.kubeapi.programs import find_program
 from labkit.base.polling import wait_until
+from labkit.client.selection import Selection
 from labkit.host.isolation.idmap import has_subordinate_ids
 from labkit.lessons.checks.checklist import row_of
 from labkit.lessons.checks.state.bounded_http import BoundedHttpClient, connect_unix
@@ -93,7 +94,7 @@ def inventory(runner: Runner) -> list[str]:
 
 @contextlib.contextmanager
 def built(drill: Drill, parent: Path, *, broken: bool = True) -> Iterator[Runner]:
-    with contextlib.closing(Runner(drill, parent)) as runner:
+    with contextlib.closing(Runner(drill, parent, Selection.from_environment())) as runner:
         needs_limit = any("memory" in fault.needs for fault in drill.faults)
         if needs_limit and runner.run("docker info -f {{.MemoryLimit}}").strip() != "true":
             pytest.skip("the lab does not enforce memory limits")
@@ -390,7 +391,9 @@ def test_a_hint_skips_a_repaired_fault_and_counts_only_against_its_own(
     drill = next(drill for drill in drills if drill.names == names)
     repaired, remaining = drill.faults
     assert not labkit(lab, tmp_path, f"drill networks --faults 2 --seed {drill.seed}").returncode
-    with contextlib.closing(Runner(Drill(drill.seed, names[1:]), tmp_path)) as runner:
+    with contextlib.closing(
+        Runner(Drill(drill.seed, names[1:]), tmp_path, Selection.from_environment())
+    ) as runner:
         runner.write(runner.drill.files(broken=True))
         runner.run(drill.scene.deploy)
         labkit(lab, tmp_path, "drill hint")
@@ -412,7 +415,9 @@ def test_an_exam_counts_what_was_recorded_in_time(lab: Lab, tmp_path: Path) -> N
     assert "120 min left" in labkit(lab, tmp_path, "exam start --seed 5").stdout
     for number in (1, 2):
         assert f"Task {number} of 16" in labkit(lab, tmp_path, f"exam task {number}").stdout
-        with contextlib.closing(Runner(tasks[number - 1], tmp_path)) as runner:
+        with contextlib.closing(
+            Runner(tasks[number - 1], tmp_path, Selection.from_environment())
+        ) as runner:
             runner.repair()
             assert_passes(runner)
     path = lab.paths.home / "answers/practice.json"

@@ -10,6 +10,7 @@ from labkit.client.kustomize import find_kubectl
 from labkit.client.lab_selection import selected
 from labkit.client.lesson_labs import use
 from labkit.client.ownership import record
+from labkit.client.selection import Selection
 from labkit.client.shutdown import take_down
 from labkit.practice.drills.catalog import FAULTS, SHOPS
 from labkit.practice.drills.cleanup import owner_of
@@ -48,7 +49,9 @@ def practice(own, tmp_path, monkeypatch):
 def build(stack, names, parent):
     runners = {}
     for name in names:
-        runner = stack.enter_context(closing(Runner(drill_with(name), parent)))
+        runner = stack.enter_context(
+            closing(Runner(drill_with(name), parent, Selection.from_environment()))
+        )
         _, fault = FAULTS[name]
         lacks_helm = fault.repair.startswith("helm ") and not find_program("helm")
         lacks_kustomize = name == "kube-kustomize" and not find_kubectl()

@@ -8,6 +8,7 @@ import pytest
 from labkit.base.kubeapi.programs import installed_programs
 from labkit.base.polling import wait_until
 from labkit.client import LabClient
+from labkit.client.selection import Selection
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.incident import evidence_of
@@ -62,7 +63,10 @@ def test_a_variant_shows_its_evidence_and_is_repaired(name, tmp_path):
         pytest.skip("needs the upstream Kubernetes programs")
     evidence = evidence_of(drill)
     answer = re.compile(rf"(?:(?<!\w)|(?=/)){re.escape(evidence.answer)}(?!\w)")
-    with contextlib.closing(Runner(drill, tmp_path)) as runner, own_control_plane(runner):
+    with (
+        contextlib.closing(Runner(drill, tmp_path, Selection.from_environment())) as runner,
+        own_control_plane(runner),
+    ):
         runner.ensure_unused()
         try:
             runner.build()

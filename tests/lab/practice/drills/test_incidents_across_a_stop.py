@@ -6,6 +6,7 @@ import pytest
 
 from labkit.base.polling import wait_until
 from labkit.client.lesson_labs import use
+from labkit.client.selection import Selection
 from labkit.client.shutdown import take_down
 from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.runner import Runner
@@ -53,7 +54,9 @@ def test_the_evidence_and_the_repair_outlast_a_stop(batch, practice, tmp_path): 
         runners = {}
         for name, drill in VARIANTS.items():
             if name.startswith(BATCHES[batch]):
-                runner = stack.enter_context(closing(Runner(drill, tmp_path)))
+                runner = stack.enter_context(
+                    closing(Runner(drill, tmp_path, Selection.from_environment()))
+                )
                 runner.build()
                 runners[name] = runner
         take_down(practice.paths)

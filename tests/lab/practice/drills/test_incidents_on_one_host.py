@@ -6,6 +6,7 @@ import itertools
 import pytest
 
 from labkit.base.polling import wait_until
+from labkit.client.selection import Selection
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.incident import drill_of
 from labkit.practice.drills.runner import Runner
@@ -64,7 +65,7 @@ def attempt(kind, script, tmp_path):
     """Build a variant, run a script, and yield a function that returns the verdict."""
     drills = (drill_of(kind.partition("-")[0], seed) for seed in itertools.count())
     drill = next(drill for drill in drills if drill.names == (kind,))
-    with contextlib.closing(Runner(drill, tmp_path)) as runner:
+    with contextlib.closing(Runner(drill, tmp_path, Selection.from_environment())) as runner:
         runner.ensure_unused()
         try:
             runner.build()

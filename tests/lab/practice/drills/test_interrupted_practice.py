@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.polling import wait_until
+from labkit.client.selection import Selection
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.runner import Runner
 from labkit.practice.exam.cli import DOMAINS, choose_tasks
@@ -43,7 +44,7 @@ def stored(lab: Lab, command: str) -> object:
 
 def test_a_killed_start_of_a_drill_resumes(lab: Lab, tmp_path: Path) -> None:
     drill = Drill(7, ("localhost-url",))
-    with contextlib.closing(Runner(drill, tmp_path)) as runner:
+    with contextlib.closing(Runner(drill, tmp_path, Selection.from_environment())) as runner:
         start = "drill --kind localhost-url --seed 7"
         with killed_afterwards(lab, tmp_path, start, lambda: runner.run("docker ps -aq")):
             assert "another command is building" in labkit(lab, tmp_path, "drill show").stderr
@@ -65,7 +66,9 @@ def test_a_drill_that_the_lab_has_lost_is_rebuilt_without_replacing_edits(
     lab: Lab, tmp_path: Path
 ) -> None:
     assert not labkit(lab, tmp_path, "drill --kind localhost-url --seed 7").returncode
-    with contextlib.closing(Runner(Drill(7, ("localhost-url",)), tmp_path)) as runner:
+    with contextlib.closing(
+        Runner(Drill(7, ("localhost-url",)), tmp_path, Selection.from_environment())
+    ) as runner:
         runner.remove()
         files = runner.drill.given_files(broken=True)
         runner.write({**files, "web.env": "mine"})
@@ -82,7 +85,9 @@ def test_a_swarm_drill_resumes_when_killed_after_swarm_init(lab: Lab, tmp_path: 
     def is_in_swarm() -> bool:
         return runner.run("docker info -f {{.Swarm.LocalNodeState}}").strip() != "inactive"
 
-    with contextlib.closing(Runner(Drill(7, ("localhost-url",)), tmp_path)) as runner:
+    with contextlib.closing(
+        Runner(Drill(7, ("localhost-url",)), tmp_path, Selection.from_environment())
+    ) as runner:
         with killed_afterwards(lab, tmp_path, "drill swarm --faults 1 --seed 7", is_in_swarm):
             pass
         shown = labkit(lab, tmp_path, "drill show")
@@ -95,7 +100,7 @@ def test_a_swarm_drill_resumes_when_killed_after_swarm_init(lab: Lab, tmp_path: 
 def test_an_exam_survives_a_kill_and_a_deleted_cluster(lab: Lab, tmp_path: Path) -> None:
     drill = choose_tasks(3)[0]
     assert not labkit(lab, tmp_path, "exam start --seed 3").returncode
-    with contextlib.closing(Runner(drill, tmp_path)) as runner:
+    with contextlib.closing(Runner(drill, tmp_path, Selection.from_environment())) as runner:
         namespace = "kubectl get namespace <app> --ignore-not-found -o name"
         with killed_afterwards(lab, tmp_path, "exam task 1", lambda: runner.run(namespace)):
             pass
@@ -109,10 +114,10 @@ def test_an_exam_survives_a_kill_and_a_deleted_cluster(lab: Lab, tmp_path: Path)
     assert "exam task 1 builds it again" in labkit(lab, tmp_path, "exam submit").stderr
     opened = labkit(lab, tmp_path, "exam task 1")
     assert "built again" in opened.stdout, opened.stderr
-    with contextlib.closing(Runner(drill, tmp_path)) as runner:
+    with contextlib.closing(Runner(drill, tmp_path, Selection.from_environment())) as runner:
         assert drill.faults[0].is_task or runner.diagnose(drill.faults[0])
         assert runner.run(namespace)
-        assert not drill.is_solved(runner.world)
+        assert not runner.drill.is_solved(runner.world)
     _, weight, count = DOMAINS[drill.faults[0].domain]
     assert f"Score: {weight / count:.0f}%" in labkit(lab, tmp_path, "exam finish").stdout
     assert not labkit(lab, tmp_path, "exam remove").returncode

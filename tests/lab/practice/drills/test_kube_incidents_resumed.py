@@ -9,6 +9,7 @@ import pytest
 from labkit.base.kubeapi.programs import installed_programs
 from labkit.base.polling import wait_until
 from labkit.client.lesson_labs import use
+from labkit.client.selection import Selection
 from labkit.client.shutdown import take_down
 from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.model import App
@@ -54,7 +55,7 @@ def build(stack, variant, parent):
     need_kustomize_for(drill)
     if "upstream-kubernetes" in drill.needs and not installed_programs():
         pytest.skip("needs the upstream Kubernetes programs")
-    runner = stack.enter_context(closing(Runner(drill, parent)))
+    runner = stack.enter_context(closing(Runner(drill, parent, Selection.from_environment())))
     runner.ensure_unused()
     runner.build()
     return runner

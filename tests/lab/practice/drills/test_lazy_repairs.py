@@ -7,6 +7,7 @@ import pytest
 
 from labkit.base.kubeapi.programs import installed_programs
 from labkit.base.polling import wait_until
+from labkit.client.selection import Selection
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.incident import evidence_of
 from labkit.practice.drills.model import App
@@ -85,7 +86,10 @@ def test_only_a_real_repair_earns_the_mark(case, tmp_path):
     need_kustomize_for(drill)
     if "upstream-kubernetes" in drill.needs and not installed_programs():
         pytest.skip("needs the upstream Kubernetes programs")
-    with contextlib.closing(Runner(drill, tmp_path)) as runner, own_control_plane(runner):
+    with (
+        contextlib.closing(Runner(drill, tmp_path, Selection.from_environment())) as runner,
+        own_control_plane(runner),
+    ):
         runner.ensure_unused()
         try:
             runner.build()

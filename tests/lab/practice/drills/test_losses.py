@@ -4,6 +4,7 @@ from contextlib import closing
 
 import pytest
 
+from labkit.client.selection import Selection
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.model import App
 from labkit.practice.drills.runner import Runner
@@ -23,7 +24,7 @@ pytestmark = [pytest.mark.namespaces, pytest.mark.id_range, pytest.mark.slow]
 )
 def test_what_a_layer_has_is_lost_only_with_that_layer(kind, damage, practice, tmp_path):  # noqa: F811
     drill = Drill(7, (kind,))
-    with closing(Runner(drill, tmp_path)) as runner:
+    with closing(Runner(drill, tmp_path, Selection.from_environment())) as runner:
         app = App(runner.world, drill.scene, drill.values)
         runner.build()
         assert drill.scene.loss(app) == ""

@@ -5,6 +5,7 @@ import contextlib
 import pytest
 
 from labkit.base.polling import wait_until
+from labkit.client.selection import Selection
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.runner import Runner
@@ -78,7 +79,7 @@ CASES = {
 def test_a_fake_repair_fails_and_an_honest_one_passes(kind, tmp_path):
     fake, honest = CASES[kind]
     drill = Drill(7, (kind,))
-    with contextlib.closing(Runner(drill, tmp_path)) as runner:
+    with contextlib.closing(Runner(drill, tmp_path, Selection.from_environment())) as runner:
 
         def verdict_after(wait_s):
             wait_until(lambda: drill.is_solved(runner.world), wait_s, every_s=0.5)

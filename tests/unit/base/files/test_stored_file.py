@@ -14,6 +14,7 @@ import pytest
 from labkit import cli
 from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.base.files.stored_file import lock_file, replace_file, replacing
+from labkit.base.lab.paths import LabPaths
 from labkit.client.kubeconfig import read_config
 from labkit.commands import kubectl
 from labkit.commands.docker.registry import credentials
@@ -71,7 +72,7 @@ def test_a_late_change_of_a_drill_keeps_other_changes_and_does_not_revive_it():
 @pytest.mark.parametrize("command", ["submit", "finish"])
 def test_one_command_at_a_time_changes_the_exam(command, tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path))
-    with session.build_lock():
+    with session.build_lock(LabPaths.from_environment()):
         assert cli.main(["exam", command]) != 0
     assert "working on the exam" in capsys.readouterr().err
 

@@ -3,6 +3,7 @@
 import pytest
 
 from labkit.base.errors import Conflict, NotFound
+from labkit.base.lab.paths import LabPaths
 from labkit.jupyter.server.open_notebook import answer_question
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.outline.lesson import read_lesson
@@ -17,6 +18,7 @@ pytestmark = pytest.mark.long
 def test_a_wrong_prediction_returns_with_its_manifest_and_counts_once(tmp_path, monkeypatch):
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
     monkeypatch.delenv("LABKIT_ANSWERS", raising=False)
+    paths = LabPaths.from_environment()
     copy = copy_course(tmp_path / "course").folder
     (path,) = copy.glob("notebooks/15-*.ipynb")
     lesson = read_lesson("15", chapter_document("15"))
@@ -27,24 +29,25 @@ def test_a_wrong_prediction_returns_with_its_manifest_and_counts_once(tmp_path, 
     with pytest.raises(NotFound):
         answer_question(path, step.question_id, "none of them")
 
-    card = next_card(copy)["card"]
+    card = next_card(copy, paths)["card"]
     assert "nodeSelector:" in str([card["context"], card["experiment"]])
     assert step.explanation[:40] not in str(card)
-    assert answer_card(copy, card["key"], step.expected)["verdict"] == "Correct."
+    assert answer_card(copy, card["key"], step.expected, paths)["verdict"] == "Correct."
     with pytest.raises(NotFound):
-        answer_card(copy, card["key"], wrong)
-    assert "in 3 days" in next_card(copy)["summary"][0]
+        answer_card(copy, card["key"], wrong, paths)
+    assert "in 3 days" in next_card(copy, paths)["summary"][0]
 
     monkeypatch.chdir(path.parent)
     assert expected_for(question.key) == wrong
-    monkeypatch.setattr("labkit.records.exam_journal.running_exam", lambda: tmp_path)
+    monkeypatch.setattr("labkit.records.exam_journal.running_exam", lambda _paths: tmp_path)
     with pytest.raises(Conflict):
-        next_card(copy)
+        next_card(copy, paths)
 
 
 def test_the_first_answer_to_a_why_question_decides_whether_it_returns(tmp_path, monkeypatch):
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
     monkeypatch.delenv("LABKIT_ANSWERS", raising=False)
+    paths = LabPaths.from_environment()
     copy = copy_course(tmp_path / "course").folder
     (path,) = copy.glob("notebooks/08-*.ipynb")
     known, missed, *_ = read_lesson("08", chapter_document("08")).whys.values()
@@ -54,10 +57,10 @@ def test_the_first_answer_to_a_why_question_decides_whether_it_returns(tmp_path,
     for choice in (wrong, missed.expected):
         answer_question(path, missed.id, choice)
 
-    deck = next_card(copy)
+    deck = next_card(copy, paths)
     assert (deck["due"], deck["card"]["text"]) == (1, missed.question)
     assert missed.feedback[wrong] not in str(deck)
-    back = answer_card(copy, deck["card"]["key"], wrong)
+    back = answer_card(copy, deck["card"]["key"], wrong, paths)
     assert back["verdict"].endswith(missed.expected)
     assert missed.feedback[wrong] in back["explanation"]
     assert back["schedule"] == "It returns within a day."

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from labkit import cli
+from labkit.base.lab.paths import LabPaths
 from labkit.lessons.copy.copy_seed import SEED_FILE, seeded
 from labkit.lessons.progress.review import ReviewCard, record_result
 from labkit.lessons.progress.store import save_state
@@ -34,7 +35,10 @@ def notebook(tmp_path, monkeypatch):
 
 
 def drawn(*, is_repeatable=True):
-    drills = (other_variant("volumes", seed, is_repeatable=is_repeatable) for seed in range(20))
+    drills = (
+        other_variant("volumes", seed, LabPaths.from_environment(), is_repeatable=is_repeatable)
+        for seed in range(20)
+    )
     return {drill.names[0] for drill in drills}
 
 
@@ -50,7 +54,10 @@ def test_no_seed_draws_the_own_fault_until_it_is_repaired():
 def test_the_incident_that_is_built_counts_beside_the_notebooks_seed():
     seed = next(seed for seed in range(9) if drill_of("volumes", seed).names != (OWN,))
     save_incident(IncidentRecord("volumes", seed, "07-volumes", "/", [], "", is_built=True))
-    assert unrepaired_variants("volumes") == {OWN, *drill_of("volumes", seed).names}
+    assert unrepaired_variants("volumes", LabPaths.from_environment()) == {
+        OWN,
+        *drill_of("volumes", seed).names,
+    }
 
 
 def test_the_copys_seed_counts_before_the_exercise_is_published(notebook):
@@ -58,7 +65,9 @@ def test_the_copys_seed_counts_before_the_exercise_is_published(notebook):
     seed_file = notebook.parents[2] / SEED_FILE
     seed_file.parent.mkdir(exist_ok=True)
     seed_file.write_text("2051352219\n")
-    assert unrepaired_variants("volumes") == set(drill_of("volumes", 2051352219).names)
+    assert unrepaired_variants("volumes", LabPaths.from_environment()) == set(
+        drill_of("volumes", 2051352219).names
+    )
 
 
 @pytest.mark.parametrize("kind", sorted(KINDS))

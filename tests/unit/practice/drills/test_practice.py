@@ -55,9 +55,9 @@ def test_the_catalog_has_sixty_faults_with_unique_names() -> None:
     assert {topic_of_fault(name) for name in names} == set(TOPICS)
 
 
-def test_every_declaration_is_complete() -> None:
+def test_every_declaration_is_complete(lab_paths) -> None:
     for name, (scene, fault) in FAULTS.items():
-        drill = Drill(1, (name,))
+        drill = Drill(1, (name,)).in_lab(lab_paths)
         broken, healthy = drill.files(broken=True), drill.files(broken=False)
         assert broken != healthy or fault.repair, name
         assert fault.repair or scene.redeploy, name

@@ -54,10 +54,10 @@ def test_a_line_that_cannot_run_is_refused(line, reason):
     assert line in error.value.message
 
 
-def test_each_declaration_has_valid_scripts_and_states_their_needs():
+def test_each_declaration_has_valid_scripts_and_states_their_needs(lab_paths):
     signs = {"gateway": "gateway.networking", "nodes": "labkit nodes add", "freezer": "unpause"}
     for name in (*FAULTS, *INCIDENT_OF):
-        drill = Drill(1, (name,))
+        drill = Drill(1, (name,)).in_lab(lab_paths)
         [fault], scene = drill.faults, drill.scene
         scripts = [drill.prepare, scene.deploy, scene.history, fault.repair]
         scripts += [drill.files(broken=True).get(DEPLOY_SCRIPT, "")]

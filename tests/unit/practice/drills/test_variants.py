@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from labkit.base.lab.paths import LabPaths
 from labkit.practice.drills import incident
 from labkit.practice.drills.catalog import INCIDENTS
 from labkit.practice.drills.incident import drill_of, evidence_of, own_drill
@@ -63,7 +64,7 @@ def test_a_record_of_the_release_keeps_its_variant_in_a_later_catalogue(name, ho
     for seed, expected in enumerate(RELEASED[name]):
         fields = {"name": name, "seed": seed, "exercise": "", "parent": "/", "subjects": []}
         (home / f"incidents/{name}.json").write_text(json.dumps({**fields, "where_to_look": ""}))
-        assert summary(own_drill(name, seed)) == expected
+        assert summary(own_drill(name, seed, LabPaths.from_environment())) == expected
 
 
 def test_check_hint_and_a_new_start_follow_the_record(tmp_path):
