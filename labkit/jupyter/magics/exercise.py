@@ -175,7 +175,8 @@ def _outside_exercise(
     ):
         from labkit.practice.drills.current import stored_lab
 
-        activity = next(filter(stored_lab, (visits.activity, "drill", "exam")), None)
+        paths, commands = notebook.selection.paths, (visits.activity, "drill", "exam")
+        activity = next((command for command in commands if stored_lab(command, paths)), None)
         if activity == "exam":
             return _refuse_in_exam
         if activity:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from labkit.client.diagnosis.diagnose import diagnose
-from labkit.client.diagnosis.practice import concerns_drill, set_unsolved_drill
 from labkit.practice.drills.runner import Runner
+from labkit.records.help_policy import set_unsolved_drill
 from tests.lab.client.connection_cases import check
 
 _DOCKER = "<web> http://<api>:<api_port>"
@@ -60,5 +60,6 @@ def assert_is_diagnosed(runner: Runner) -> None:
     check(case, {})
     source, destination = case.split()[:2]
     namespace, _, source = source.rpartition(":")
-    set_unsolved_drill(runner.drill.values["app"])
-    assert concerns_drill(diagnose(source, destination, namespace=namespace, attempt=False))
+    set_unsolved_drill(runner.paths, runner.drill.values["app"])
+    result = diagnose(source, destination, namespace=namespace, attempt=False)
+    assert runner.selection.help.is_practised(*result.texts)

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from labkit.base.errors import NotFound
+from labkit.client.selection import Selection
 from labkit.lessons.checks.state.errors import NotGradableHere
 from labkit.practice.drills import incident, session
 from labkit.practice.drills.catalog import FAULTS, INCIDENT_OF, INCIDENTS
@@ -46,8 +47,8 @@ def test_a_class_gets_every_variant_and_hardly_two_equal_answers(name):
 
 
 @each_incident
-def test_only_the_lab_shows_the_evidence(name):
-    call = SimpleNamespace(name="%lab drill")
+def test_only_the_lab_shows_the_evidence(name, lab_paths):
+    call = SimpleNamespace(name="%lab drill", selection=Selection(lab_paths))
     for seed in SEEDS[:20]:
         drill = drill_of(name, seed)
         evidence, [fault] = evidence_of(drill), drill.faults

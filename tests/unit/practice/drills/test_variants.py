@@ -74,7 +74,7 @@ def test_check_hint_and_a_new_start_follow_the_record(tmp_path):
     (tmp_path / "exercise.toml").write_text('[variants]\nvolumes = ["volumes-owner"]\n')
     assert incident.judge_evidence(world, "volumes").passed
     assert "bakery611" in "".join(incident.hints("volumes", for_evidence=True)(world))
-    assert _earlier_variant("volumes") == MOUNT_POINT
+    assert _earlier_variant("volumes", LabPaths.from_environment()) == MOUNT_POINT
 
 
 def test_the_grader_ignores_the_instructors_own_lab():
@@ -95,4 +95,6 @@ def test_the_saved_notebook_has_the_variant_when_the_lab_is_gone(tmp_path, monke
     folder.mkdir()
     (folder / "07-volumes.ipynb").write_text(json.dumps({"cells": [{"outputs": [output]}]}))
     monkeypatch.chdir(folder)
-    assert _earlier_variant("volumes") == VariantRecord(1, "volumes-owner", 5)
+    assert _earlier_variant("volumes", LabPaths.from_environment()) == VariantRecord(
+        1, "volumes-owner", 5
+    )

@@ -27,12 +27,13 @@ def lab(tmp_path, monkeypatch, capsys):
         status = cli.main(line.split())
         return status, " ".join("".join(capsys.readouterr()).split())
 
-    def open_runner(_call, drill, _parent):
+    def open_runner(call, drill, _parent):
         checks = [Check("", lab.function, drill.fill(goal.title)) for goal in drill.requirements]
         runner = SimpleNamespace(check=lambda: evaluate_all(checks, None), observation="")
         runner.ensure_unused = runner.build = runner.run = lambda *_, **__: ""
         runner.drill, runner.missing_feature = drill, lambda needs: "memory" in needs
         runner.world = SimpleNamespace(require_user_ids=lambda: None)
+        runner.paths = call.selection.paths
         return nullcontext(runner)
 
     lab = SimpleNamespace(now=1000, function=lambda _: True, run=run)
