@@ -36,6 +36,7 @@ class DockerKind(Kind):
     BUFFERED_OUTPUT = auto()
     OUT_OF_MEMORY = auto()
     PROCESS_LIMIT = auto()
+    THROTTLED = auto()
     FAILING_HEALTH_CHECK = auto()
     PAUSED = auto()
     RESTARTED = auto()

@@ -15,12 +15,22 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from enum import auto
 from typing import TYPE_CHECKING, NamedTuple
 
 from labkit.base.types import Json
 from labkit.client.diagnosis.docker_connection import walk_from_container
 from labkit.client.diagnosis.docker_facts import Container, Engines
-from labkit.client.diagnosis.findings import Finding, ago, doubt, note, quoted, unix_time
+from labkit.client.diagnosis.docker_finding_kinds import DockerKind
+from labkit.client.diagnosis.findings import (
+    Finding,
+    Kind,
+    Severity,
+    Subject,
+    ago,
+    quoted,
+    unix_time,
+)
 from labkit.client.diagnosis.model import HOST_NAME, Destination, Diagnosis, Hop, is_local, listed
 
 if TYPE_CHECKING:
@@ -38,6 +48,14 @@ _TOLERANCE_S = 1
 _EFFECTS_AFTER_HANDSHAKE = ("response", "some")
 """The effects of the faults that a successful handshake does not disprove."""
 _IPV4_LOOPBACK, _IPV6_LOOPBACK = "127.0.0.1", "::1"
+
+
+class TrafficKind(Kind):
+    """What the record shows, apart from a broken connection."""
+
+    UNTRIED_CONNECTION = auto()
+    FAILED_ATTEMPT = auto()
+    """An attempt has failed, and its path shows no fault now."""
 
 
 class Attempted(NamedTuple):
@@ -58,6 +76,7 @@ class Traffic(NamedTuple):
 
     attempted: Attempted
     path: Diagnosis
+    client: Subject
 
     @property
     def failure(self) -> Hop | None:
@@ -188,7 +207,7 @@ def container_traffic(engines: Engines, source: Container) -> Iterator[Traffic]:
         path = walk_from_container(engines, source, attempt.to)
         command = f"{source.docker} exec {source.name} nslookup {attempt.to.host}"
         _check_address(path, attempt, _docker_addresses(engines, attempt.to.host, path), command)
-        yield Traffic(attempt, path)
+        yield Traffic(attempt, path, source.subject)
 
 
 def _docker_addresses(engines: Engines, host: str, path: Diagnosis) -> _Addresses:
@@ -215,12 +234,16 @@ def search_domains(namespace: str) -> list[str]:
 
 def pod_traffic(cluster: Cluster, pod: Json) -> Iterator[Traffic]:
     """Yield what was attempted from a Pod; once it is ready, by the containers that run."""
+    from labkit.base.kubeapi.pod_containers import containers_of
     from labkit.base.kubeapi.pods import is_ready
     from labkit.client.diagnosis.kube_connection import walk_from_pod
-    from labkit.client.diagnosis.kube_facts import kubectl, name_of, namespace_of
+    from labkit.client.diagnosis.kube_facts import kubectl, name_of, namespace_of, subject_of
 
-    states = [status["state"] for status in pod["status"].get("containerStatuses") or ()]
-    starts = [unix_time(state["running"]["startedAt"]) for state in states if "running" in state]
+    starts = [
+        item.started_s
+        for item in containers_of(pod)
+        if item.is_running and item.role == "container"
+    ]
     since_s = min(starts, default=0) if is_ready(pod) else 0
     rows = cluster.outbound(pod["metadata"]["uid"]) or ()
     for attempt in attempts_in(rows, search_domains(namespace_of(pod)), since_s):
@@ -230,7 +253,7 @@ def pod_traffic(cluster: Cluster, pod: Json) -> Iterator[Traffic]:
         if service and is_by_name:
             command = f"{kubectl(service)} get service {name_of(service)}"
             _check_address(path, attempt, _service_addresses(service), command)
-        yield Traffic(attempt, path)
+        yield Traffic(attempt, path, subject_of(pod))
 
 
 def _service_addresses(service: Json) -> _Addresses:
@@ -246,7 +269,11 @@ def _service_addresses(service: Json) -> _Addresses:
 
 
 def untried_findings(
-    paths: Iterable[Diagnosis], traffic: Sequence[Traffic], attempts: Sequence[Attempted], logs: str
+    paths: Iterable[Diagnosis],
+    traffic: Sequence[Traffic],
+    attempts: Sequence[Attempted],
+    logs: str,
+    client: Subject,
 ) -> Iterator[Finding]:
     """Yield the destinations in a program's variables whose paths no attempt has tested.
 
@@ -262,10 +289,11 @@ def untried_findings(
             if path.targets and all(time.time() - start_s < _RESULT_S for start_s in starts):
                 state = "has only just connected" if starts else "has not connected yet"
                 text = f"{lead}, to which it {state}: use the application, and ask again"
-                yield doubt(text, logs)
+                yield client.doubt(TrafficKind.UNTRIED_CONNECTION, text, logs)
         elif not _own_attempts(failed, to):
             text = f"{lead}. No failed attempt is recorded, but one would fail now"
-            yield doubt(f"{text}: {path.failure.finding}", path.failure.command or logs)
+            text += f": {path.failure.finding}"
+            yield client.doubt(DockerKind.BROKEN_CONNECTION, text, path.failure.command or logs)
 
 
 def _own_attempts(attempts: Sequence[Attempted], to: Destination) -> list[Attempted]:
@@ -303,7 +331,9 @@ def traffic_findings(
             if attempt.is_superseded:
                 lead += ", and has connected elsewhere since"
             text, command = f"{lead}: {item.failure.finding}", item.failure.command or logs
-            yield Finding(text, command, is_fault, is_doubt=not has_reacted and _may_matter(item))
+            severity = Severity.DOUBT if not has_reacted and _may_matter(item) else Severity.NOTE
+            severity = Severity.FAULT if is_fault else severity
+            yield item.client.finding(severity, DockerKind.BROKEN_CONNECTION, text, command)
         elif has_crashed and is_fault and not attempt.has_succeeded and item is traffic[-1]:
             yield _last_attempt_before_crash(item, logs, awaited)
 
@@ -327,24 +357,26 @@ def _describe_attempt(item: Traffic) -> str:
 
 def _last_attempt_before_crash(item: Traffic, logs: str, awaited: Collection[Container]) -> Finding:
     """Return the finding on a failed attempt whose path shows no fault now."""
-    lead = f"{_describe_attempt(item)}, and failed"
+    lead, kind = f"{_describe_attempt(item)}, and failed", TrafficKind.FAILED_ATTEMPT
     would_succeed = item.path.targets and all(hop.status == "ok" for hop in item.path.hops)
     if not would_succeed:
-        return note(f"{lead}; the reason cannot be seen from here", logs)
+        return item.client.note(kind, f"{lead}; the reason cannot be seen from here", logs)
     for server in awaited:
         if server.key not in item.path.targets:
             continue
         test = " ".join((server.config.get("Healthcheck") or {}).get("Test", [])[1:])
         if unix_time(server.details["State"]["StartedAt"]) > item.attempted.last_s:
             text = f"{server.title} was started after that. `depends_on` only orders an `up`"
-            return Finding(f"{lead}; {text}: make the program retry", logs)
-        return Finding(
+            return item.client.fault(kind, f"{lead}; {text}: make the program retry", logs)
+        return item.client.fault(
+            kind,
             f"{lead}; it would succeed now. At `up` it waits for the health check of "
             f"{server.title}, but that check, {quoted(test)}, may pass before {item.attempted.to} "
             "accepts connections: make it test that address, or make the program retry",
             f"{server.docker} inspect -f '{{{{json .State.Health}}}}' {server.name}",
         )
-    return Finding(
+    return item.client.fault(
+        kind,
         f"{lead}; it would succeed now. If it started before {item.attempted.to.host} was ready, "
         "make it retry, or wait for a health check",
         logs,

@@ -93,7 +93,7 @@ def explain_error(
     if selection.help.allows(Help.DIAGNOSIS):
         messages += _REFUSALS
         rules = [_unknown_kind, _missing_object, _missing_container]
-        rules += [_process, partial(_stopped_pod, selection)]
+        rules += [partial(_process, selection), partial(_stopped_pod, selection)]
     advice = _missing_word(line, error) or first_match(messages, f"{line.verb}: {error}")
     advice = advice or advise_on_syntax(line, error, _SYNONYMS) or _operands(line, error)
     # The line's own target may be another cluster, about which this one says nothing.
@@ -114,8 +114,8 @@ def explain_output(
     with RuleGuard():
         if line.verb.startswith(("run", "create")) and "--" in line.args:
             return _option_after_dashes(line)
-        if line.verb == "logs" and selection.help.allows(Help.DIAGNOSIS):
-            connection = _logged_connection(line, output)
+        if line.verb == "logs":
+            connection = _logged_connection(selection, line, output)
             return connection or _stopped_pod(selection, line, output, kubectl)
         if empty := re.search(r"No resources found in (\S+) namespace", output):
             names = re.findall(r"/(\S+)", kubectl(["get", "namespaces", "-o", "name"]))
@@ -169,22 +169,24 @@ def _stopped_pod(
     return advice and advice.replace("`kubectl ", "`%kubectl ")
 
 
-def _process(line: TypedLine, error: str, _: _Kubectl) -> str | None:
+def _process(selection: Selection, line: TypedLine, error: str, _: _Kubectl) -> str | None:
     """Explain the failure of a command in a Pod."""
     is_refused = re.search(r"(?m)^(error: |Error from server|The Pod )", error)
     has_run = re.search("terminated|OCI runtime", error) or (line.verb == "run" and not is_refused)
     if line.verb not in ("exec", "run") or not has_run:
         return None
     name, *argv = line.operands
-    with Facts() as facts:
+    with Facts(selection) as facts:
         if advice := explain_failure(Process(argv, error, offline_managers=facts.offline_managers)):
             return advice
     namespace, command = "".join(_namespace(line)[1:]), " ".join(argv)
     if line.verb == "run" and line.flags.get("rm"):
         labels = variables_of((line.flags.get("labels") or f"run={name}").split(","))
         metadata = {"name": name, "namespace": namespace, "labels": labels}
-        return explain_removed_pod(metadata, command, error)
-    return explain_pod_connection(name if "/" in name else f"pod/{name}", namespace, command, error)
+        return explain_removed_pod(metadata, command, error, selection)
+    return explain_pod_connection(
+        name if "/" in name else f"pod/{name}", namespace, command, error, selection
+    )
 
 
 def _typed_program(line: TypedLine, error: str, _: _Kubectl) -> str | None:
@@ -194,7 +196,7 @@ def _typed_program(line: TypedLine, error: str, _: _Kubectl) -> str | None:
     return explain_failure(Process(line.operands[1:], error))
 
 
-def _logged_connection(line: TypedLine, log: str) -> str | None:
+def _logged_connection(selection: Selection, line: TypedLine, log: str) -> str | None:
     if not line.operands:  # a selector chose the Pods
         return None
     name = line.operands[0] if "/" in line.operands[0] else f"pod/{line.operands[0]}"
@@ -202,7 +204,9 @@ def _logged_connection(line: TypedLine, log: str) -> str | None:
     if not may_name_destination(last_lines):
         return None
     with RuleGuard():
-        return explain_pod_connection(name, "".join(_namespace(line)[1:]), "", last_lines)
+        return explain_pod_connection(
+            name, "".join(_namespace(line)[1:]), "", last_lines, selection
+        )
     return None
 
 

@@ -293,7 +293,7 @@ def _untried(seen: Observation) -> Iterator[Finding]:
     for other in engines.containers if paths and _group(container) else ():
         if other.is_live and _group(other) == _group(container):
             attempts += attempts_in(engines.outbound(other.id) or (), ())
-    return untried_findings(paths, seen.traffic, attempts, seen.logs)
+    return untried_findings(paths, seen.traffic, attempts, seen.logs, seen.subject)
 
 
 def _is_meant_for_neighbor(engines: Engines, container: Container, to: Destination) -> bool:

@@ -55,7 +55,7 @@ def object_findings(
         section = examine_object(context, cluster, key_of(resource, obj))
         return filter(is_selected, section.findings)
 
-    with RuleGuard(), Facts() as facts:
+    with RuleGuard(), Facts(client.selection) as facts:
         return findings_of(facts, subject_of(obj), rules)
     return []
 

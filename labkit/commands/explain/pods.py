@@ -164,7 +164,7 @@ def _untried(
         if is_replica or name_of(other) == name_of(pod):
             rows = cluster.outbound(other["metadata"]["uid"]) or ()
             attempts += attempts_in(rows, search_domains(namespace))
-    return untried_findings(paths, traffic, attempts, logs)
+    return untried_findings(paths, traffic, attempts, logs, subject_of(pod))
 
 
 class _ContainerExamination:
@@ -250,7 +250,7 @@ class _ContainerExamination:
         container, text = self._container, log or ""
         is_explained = any(finding.is_fault for finding in self._section.findings)
         if stop := self._kill_or_probe():
-            return [stop, *quoted_log(self._title, text, self._logs)]
+            return [stop, *quoted_log(self._title, text, self._logs, self._subject)]
         if self._ended:
             return [self._exit(log, is_explained=is_explained)]
         if kill := self._earlier_kill():
@@ -261,7 +261,9 @@ class _ContainerExamination:
             return [self._subject.note(KubeKind.INIT_RUNS, sentence, self._logs, output=output)]
         if container.is_ready and not is_explained:
             title, lines = self._section.title, self._output(text)
-            return list(logged_error(self._context, title, lines, self._logs, traffic))
+            return list(
+                logged_error(self._context, title, lines, self._logs, traffic, self._subject)
+            )
         return []
 
     def _kill_or_probe(self) -> Finding | None:

@@ -5,14 +5,23 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from difflib import get_close_matches
+from enum import auto
 
 from labkit.client.diagnosis.docker_facts import SWARM_SERVICE, Container
-from labkit.client.diagnosis.findings import Finding, doubt
+from labkit.client.diagnosis.findings import Finding, Kind
 from labkit.client.diagnosis.model import listed
 from labkit.commands.explain.context import Context
 
 _PATH = re.compile(r"""(['"])(/[^'"\n]+)\1|(?<![^\s=(\[])(/\S+)""")
 _PUNCTUATION = "/.,:;!?)]'\""
+
+
+class SlipKind(Kind):
+    """The kind of a slip."""
+
+    ONLY_EXPOSED = auto()
+    UNUSED_VERSION = auto()
+    MISSPELT_MOUNT = auto()
 
 
 def likely_slips(context: Context, container: Container, log: str) -> Iterator[Finding]:
@@ -30,7 +39,8 @@ def _only_exposed(context: Context, container: Container) -> Iterator[Finding]:
         return
     built = context.engine(container.node).image_config(container.details["Image"])
     if added := sorted(exposed - set(built.get("ExposedPorts") or ())):
-        yield doubt(
+        yield container.subject.doubt(
+            SlipKind.ONLY_EXPOSED,
             f"{container.title} was started with `--expose` for {listed(added)}, which publishes "
             "nothing. To reach it from the host, use `-p`",
             f"{container.docker} port {container.name}",
@@ -45,7 +55,8 @@ def _unused_newer_version(context: Context, container: Container) -> Iterator[Fi
     image = context.engine(container.node).get(f"/images/{newer}/json")
     used = {other.details["Image"] for other in context.facts.engines.containers}
     if image and image["Id"] not in used:
-        yield doubt(
+        yield container.subject.doubt(
+            SlipKind.UNUSED_VERSION,
             f"{container.title} runs {repository}:{tag}, and no container uses {newer}. "
             "A container keeps the image from which it was created",
             f"{container.docker} images {repository}",
@@ -68,7 +79,8 @@ def _misspelt_mount_point(context: Context, container: Container, log: str) -> I
             continue
         entries = context.facts.files(container, similar).entries
         if similar[0] in entries and entries[similar[0]] is None:
-            yield doubt(
+            yield container.subject.doubt(
+                SlipKind.MISSPELT_MOUNT,
                 f"{container.title} has a mount at {target}, but its log names {similar[0]}, "
                 "which does not exist in it",
                 f"{container.docker} inspect -f '{{{{json .Mounts}}}}' {container.name}",

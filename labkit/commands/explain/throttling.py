@@ -6,7 +6,8 @@ import time
 from collections.abc import Iterator
 
 from labkit.client.diagnosis.docker_facts import Container
-from labkit.client.diagnosis.findings import Finding, Section, doubt, note
+from labkit.client.diagnosis.docker_finding_kinds import DockerKind
+from labkit.client.diagnosis.findings import Finding, Section
 from labkit.commands.explain.context import Context
 
 _SAMPLE_S = 0.3
@@ -39,9 +40,11 @@ def throttling(
         f"{periods} scheduler periods in which it ran"
     )
     if throttled_now > throttled + 1:
-        yield doubt(f"{name} is being throttled: {history}. If it is slow, raise that", command)
+        text = f"{name} is being throttled: {history}. If it is slow, raise that"
+        yield container.subject.doubt(DockerKind.THROTTLED, text, command)
     elif throttled >= _NOTABLE_PERIODS:
-        yield note(f"{name} was throttled earlier: {history}", command)
+        text = f"{name} was throttled earlier: {history}"
+        yield container.subject.note(DockerKind.THROTTLED, text, command)
 
 
 def _counters(context: Context, container: Container) -> tuple[int, int] | None:

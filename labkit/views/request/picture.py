@@ -83,7 +83,7 @@ def _of_subject(
     client: LabClient, word: str, namespace: str, captures: Sequence[JsonDict]
 ) -> JsonDict:
     """Build the view of the user's recent request to an object, or else of a new one."""
-    with Facts(lab=client) as facts:
+    with Facts(client.selection, lab=client) as facts:
         subjects, cluster = kube_subjects(facts, word, namespace), facts.cluster
         if cluster is None or not subjects:
             raise NotFound(

@@ -40,6 +40,7 @@ from tests.support.online.control import is_behind_mock
 from tests.support.seed import SEED
 from tests.tools.rootless.course import assert_no_stand_ins
 
+from .drill_advice import assert_advice_agrees
 from .drill_connections import CONNECTION_FAULTS, assert_is_diagnosed
 from .drill_fakes import (
     FAKES,
@@ -174,6 +175,7 @@ def assert_shows_its_fault(runner: Runner) -> None:
         assert kind_of(runner.observation) == kind_of(drill.judge(PAGE, runner.world).found)
     if fault.name in CONNECTION_FAULTS:
         assert_is_diagnosed(runner)
+    assert_advice_agrees(runner)
     if fault.in_state:
         given = {path.name: path.read_text() for path in runner.directory.iterdir()}
         assert given == drill.given_files(broken=False)

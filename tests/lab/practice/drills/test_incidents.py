@@ -16,6 +16,7 @@ from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.variants import Offer
 from tests.support.kustomize import need_kustomize_for
 
+from .drill_advice import assert_advice_agrees
 from .test_drills import in_lab, lab  # noqa: F401  # fixtures
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.busybox, pytest.mark.slow]
@@ -75,6 +76,7 @@ def test_a_variant_shows_its_evidence_and_is_repaired(name, tmp_path):
             assert not answer.search(f"{verdict.expected} {verdict.found} {runner.observation}")
             assert runner.diagnose(drill.faults[0])
             assert answer.search(runner.run(evidence.command, check=False))
+            assert_advice_agrees(runner)
             runner.repair()
             wait_until(lambda: drill.is_solved(runner.world), 60, every_s=0.5)
             [verdict] = judge_drill(runner.world, drill)
