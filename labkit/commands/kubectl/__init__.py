@@ -97,7 +97,7 @@ def needs_terminal(words: Sequence[str]) -> bool:
 def _error_hint(call: Call, message: str) -> str | None:
     from labkit.commands.kubectl.suggestions import hint_for_error
 
-    return hint_for_error(call, message)
+    return hint_for_error(call, message, call.selection)
 
 
 def _merge_template_into_output(flags: Flags) -> None:

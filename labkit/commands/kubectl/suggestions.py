@@ -20,11 +20,8 @@ _STRICT = re.compile(r'(\w+) in version "[^"]*" cannot be handled as a \1: stric
 _UNKNOWN = re.compile(r'unknown field "([^"]+)"')
 
 
-def hint_for_error(
-    call: Call | None, message: str, selection: Selection | None = None
-) -> str | None:
+def hint_for_error(call: Call | None, message: str, selection: Selection) -> str | None:
     """Return a hint for an error message, or None if there is no suggestion."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     if not selection.help.allows(Help.GENERAL):
         return None
     match = _STRICT.search(message)
@@ -52,14 +49,13 @@ def advise_on_kubectl(
     argv: tuple[str, ...],
     error: str,
     kubectl: Callable[[Sequence[str]], str],
-    selection: Selection | None = None,
+    selection: Selection,
     *,
     has_failed: bool = True,
 ) -> str | None:
     """Return advice for the line `text`, which expanded to `argv` and printed `error`."""
     from labkit.commands.advice.kubectl import explain_error, explain_output
 
-    selection = selection or Selection.from_environment()  # AMBIENT
     if not selection.help.allows(Help.GENERAL):
         return None
     explain = explain_error if has_failed else explain_output

@@ -20,6 +20,7 @@ from labkit.client.diagnosis.kube_facts import address_of, name_of, namespace_of
 from labkit.client.diagnosis.kube_services import no_endpoints
 from labkit.client.diagnosis.model import BROWSER, Destination
 from labkit.client.diagnosis.service_backends import OtherBackends, other_backends
+from labkit.client.selection import Selection
 from labkit.commands.explain.named import findings_of
 from labkit.views.common import diagram
 from labkit.views.common.frames import Frame, Placed, ShapePool, describe, still
@@ -151,7 +152,7 @@ def _of_capture(client: LabClient, identifier: str, addresses: set[str]) -> Json
         outcome = _decrypted_outcome(sent["status"])
     if outcome.has_failed:
         outcome = outcome._replace(
-            cause=_current_cause(legs[-1], pods, {} if is_at_backend else sent)
+            cause=_current_cause(client.selection, legs[-1], pods, {} if is_at_backend else sent)
         )
     story = request_story(legs, by_address, response["names"], backends, gateway, routes, outcome)
     story["facts"].append("sent by this view" if sent else "from your capture")
@@ -178,7 +179,9 @@ def _addressed_service(request: JsonDict, services: Sequence[JsonDict]) -> str:
     return ""
 
 
-def _current_cause(request: JsonDict, pods: Sequence[JsonDict], sent: JsonDict) -> str:
+def _current_cause(
+    selection: Selection, request: JsonDict, pods: Sequence[JsonDict], sent: JsonDict
+) -> str:
     """Return why a request would fail in the cluster as it is now, or ""."""
     first = request["hops"][0]
     source, _, address, port = ends(first)
@@ -191,11 +194,11 @@ def _current_cause(request: JsonDict, pods: Sequence[JsonDict], sent: JsonDict) 
         # A pod that began after the capture is known only by its address.
         is_sender = sender in (name_of(pod), "") and address_of(pod) == source
         if is_sender and not pod["spec"].get("hostNetwork"):
-            hop = failure_of(f"pod/{name_of(pod)}", to, namespace_of(pod))
+            hop = failure_of(f"pod/{name_of(pod)}", to, namespace_of(pod), selection=selection)
             break
     else:
         if not sender and first["direction"] == "in" and address not in map(address_of, pods):
-            hop = failure_of(BROWSER, to)
+            hop = failure_of(BROWSER, to, selection=selection)
     return f"The cluster now: {hop.finding}. Check with: {hop.command}" if hop else ""
 
 

@@ -91,7 +91,12 @@ def kubectl(line, output, *, has_failed=True):
     cluster = SimpleNamespace(client=FakeCluster(CRASHED))
     with mock.patch("labkit.commands.advice.kubectl.selected_cluster", return_value=cluster):
         return advise_on_kubectl(
-            line, tuple(shlex.split(line)), output, query, has_failed=has_failed
+            line,
+            tuple(shlex.split(line)),
+            output,
+            query,
+            Selection.from_environment(),
+            has_failed=has_failed,
         )
 
 
@@ -117,7 +122,10 @@ DIAGNOSES = {
         "prices-4711",
     ),
     "rbac": (lambda: kubectl("get pods", 'User "a" cannot list resource "pods"'), "RoleBinding"),
-    "refusal": (lambda: hint_for_error(None, "exceeded quota: small"), "describe quota"),
+    "refusal": (
+        lambda: hint_for_error(None, "exceeded quota: small", Selection.from_environment()),
+        "describe quota",
+    ),
     "start": (lambda: docker("start till", "Error: it failed"), "run-4711"),
     "docker logs": (lambda: docker("logs till"), "run-4711"),
     "message": (lambda: docker("exec till id", "Error: Container till is paused"), "unpause"),
@@ -133,7 +141,10 @@ TYPING_MISTAKES = {
     ),
     "template": (lambda: docker("ps --format {.Names}"), "double braces"),
     "output": (lambda: kubectl("get pods -o yml", 'output format "yml"'), "-o yaml"),
-    "yaml": (lambda: hint_for_error(None, "yaml: line 3: found a tab"), "spaces"),
+    "yaml": (
+        lambda: hint_for_error(None, "yaml: line 3: found a tab", Selection.from_environment()),
+        "spaces",
+    ),
 }
 
 

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from labkit.base.errors import CommandError
+from labkit.client.selection import Selection
 from labkit.commands.kubectl import suggestions
 from labkit.commands.kubectl.discovery import Kind, RestMapper
 from labkit.commands.kubectl.printers.jsonpath import evaluate
@@ -109,7 +110,12 @@ def test_every_unknown_field_gets_its_right_name(monkeypatch, unknown, hint):
     message = (
         f'Pod in version "v1" cannot be handled as a Pod: strict decoding error: {expected_message}'
     )
-    assert suggestions.hint_for_error(SimpleNamespace(client=None, kinds=None), message) == hint
+    assert (
+        suggestions.hint_for_error(
+            SimpleNamespace(client=None, kinds=None), message, Selection.from_environment()
+        )
+        == hint
+    )
 
 
 def test_a_kind_in_the_wrong_case_gets_a_suggestion():

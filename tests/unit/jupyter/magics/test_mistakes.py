@@ -62,7 +62,9 @@ def kubectl_advice(line, error):
             return "Service kube-system kube-dns\n"
         return "pod/web-5d9c-x7k2p\n" if argv[1:4] == ["pods", "-o", "name"] else ""
 
-    return advise_on_kubectl(line, tuple(shlex.split(line)), error, kubectl)
+    return advise_on_kubectl(
+        line, tuple(shlex.split(line)), error, kubectl, Selection.from_environment()
+    )
 
 
 @pytest.mark.parametrize(
@@ -275,4 +277,9 @@ def test_a_shell_line_expands_the_variables_of_its_function(shell, tmp_path):
 )
 def test_a_target_that_is_no_workload_gets_no_advice_and_logs_no_error(answer):
     line = "logs kind/web"
-    assert advise_on_kubectl(line, tuple(line.split()), "error: no", lambda _: answer) is None
+    assert (
+        advise_on_kubectl(
+            line, tuple(line.split()), "error: no", lambda _: answer, Selection.from_environment()
+        )
+        is None
+    )
