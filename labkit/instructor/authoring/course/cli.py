@@ -359,7 +359,8 @@ def publish(call: Call) -> None:
     if problems is None:
         problems = _problems(whole, course)
     _refuse_errors(call, problems)
-    warnings = [validation_warning(Exercise.load(path)) for path in course.exercises.values()]
+    exercises = map(Exercise.load, course.exercises.values())
+    warnings = [validation_warning(call.selection.paths, exercise) for exercise in exercises]
     changes = [] if is_current else publish_changes(course, out, dry_run=dry_run)
     if not (is_current or dry_run):
         last.save(problems)

@@ -157,7 +157,7 @@ def release(call: Call) -> None:
     protect_originals(exercise.folder)
     exercise = exercise.in_course(course_of(exercise.folder))
     people = read_roster(Path(call.flags["roster"])).people if call.flags["roster"] else ()
-    unvalidated = validation_warning(exercise)
+    unvalidated = validation_warning(call.selection.paths, exercise)
     if warning := describe_unwatched(exercise) or unvalidated:
         call.surface.err(f"warning: {for_terminal(warning)}\n")
     folder = release_exercise(exercise, Path(call.flags["out"]), people)

@@ -62,7 +62,7 @@ def validate_exercise(grader: Grader, say: Callable[[str], None]) -> Iterator[Fi
         yield finding
     essential = [finding for finding in failures if finding.is_essential]
     first = next((finding.text for finding in essential or failures), "")
-    record_validation(grader.exercise, first, can_run=not essential)
+    record_validation(grader.factory.user.paths, grader.exercise, first, can_run=not essential)
 
 
 def _findings(grader: Grader, say: Callable[[str], None]) -> Iterator[Finding]:

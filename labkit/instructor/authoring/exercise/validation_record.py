@@ -17,21 +17,21 @@ from labkit.records.course.course_directory import builtin_course
 from labkit.records.course.incident_files import read_variant_lists
 
 
-def record_validation(exercise: Exercise, failure: str, *, can_run: bool) -> None:
+def record_validation(lab: LabPaths, exercise: Exercise, failure: str, *, can_run: bool) -> None:
     """Store the first `failure`, or "". The exercise cannot run if its solution has failed."""
     record = {"version": _version(exercise), "failure": failure, "can_run": can_run}
     with suppress(OSError):  # a release then says that it was not validated
-        _path(exercise).parent.mkdir(parents=True, exist_ok=True)
-        replace_file(_path(exercise), json.dumps(record))
+        _path(lab, exercise).parent.mkdir(parents=True, exist_ok=True)
+        replace_file(_path(lab, exercise), json.dumps(record))
 
 
-def validation_warning(exercise: Exercise) -> str:
+def validation_warning(lab: LabPaths, exercise: Exercise) -> str:
     """Return why an exercise is not known to work, or "". Raises InvalidParameter if it cannot."""
     if exercise.folder.is_relative_to(builtin_course() / "exercises"):
         return ""
     command = f"labkit exercise validate {quote(os.path.relpath(exercise.folder))}"
     try:
-        record = json.loads(_path(exercise).read_bytes())
+        record = json.loads(_path(lab, exercise).read_bytes())
         version, failure, can_run = record["version"], record["failure"], record["can_run"]
     except (OSError, ValueError, LookupError, TypeError):
         return f"{exercise.name} has not been validated on this computer: {command}"
@@ -50,6 +50,6 @@ def _version(exercise: Exercise) -> str:
     return hashlib.sha256(exercise.digest + lists.encode()).hexdigest()
 
 
-def _path(exercise: Exercise) -> Path:
+def _path(lab: LabPaths, exercise: Exercise) -> Path:
     name = hashlib.sha256(bytes(exercise.folder)).hexdigest()
-    return LabPaths.from_environment().own.home / "validations" / name
+    return lab.own.home / "validations" / name
