@@ -38,6 +38,7 @@ from labkit.daemon.nodes.registry import HOLLOW_MAX, REAL_MAX, Nodes
 from labkit.daemon.nodes.upgrade_kubernetes import RECORD_VERSION, upgrade_record
 from labkit.daemon.workloads.images import Images, SharedImageCache
 from labkit.host.isolation.node_root import NodeMount
+from labkit.host.isolation.single_id import shares_single_id
 
 if TYPE_CHECKING:
     from labkit.daemon.docker_host.host import Host
@@ -172,6 +173,7 @@ class KubernetesManager:
             labels,
             self._paths.home / NAME / "volumes",
             has_own_root=node.file_system.is_private,
+            has_shared_id=shares_single_id(self._paths),
             # The upstream client reads them itself, because its API server is one of them.
             reads_manifests="upstream" not in self._read_record(),
         )

@@ -49,7 +49,6 @@ from labkit.daemon.workloads.images import Images
 from labkit.daemon.workloads.node_mounts import path_on_node
 from labkit.daemon.workloads.runtime import Workloads
 from labkit.host.image.confined_fs import ConfinedRoot
-from labkit.host.isolation.single_id import shares_single_id
 from labkit.host.isolation.spec import HostNamespaces
 from labkit.host.network.dns.server import Forwarder
 
@@ -106,6 +105,7 @@ class Kubelet:
         provisioned: Path | None = None,
         *,
         has_own_root: bool = False,
+        has_shared_id: bool = False,
         reads_manifests: bool = False,
     ) -> None:
         """Create a kubelet.
@@ -116,6 +116,7 @@ class Kubelet:
         and /var/log are the machine's and stay untouched.
         """
         self._has_own_root = has_own_root
+        self._has_shared_id = has_shared_id
         self._reads_manifests = reads_manifests
         self._manifests = ManifestDirectory(folder / "kubernetes" / "manifests", node)
         self._static_pods: dict[str, Json] = {}
@@ -227,8 +228,7 @@ class Kubelet:
             ipaddress.IPv4Network(registration["every_pod"]),
             allocatable,
         )
-        has_shared_id = shares_single_id(self._engine.paths.lab)
-        volumes = Volumes(self._host, self._provisioned, has_shared_id=has_shared_id)
+        volumes = Volumes(self._host, self._provisioned, has_shared_id=self._has_shared_id)
         node_paths = None
         try:
             if self._has_own_root:
