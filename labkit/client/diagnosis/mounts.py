@@ -46,6 +46,7 @@ _SERVERS = {
 """Where servers have the files that they read only at a start or a reload."""
 _DOCUMENT_ROOTS = ("/usr/share/nginx/html", "/usr/local/apache2/htdocs")
 _NGINX_SITES = "/etc/nginx/conf.d"
+_SYSTEM_DIRECTORY = re.compile(r"/(etc|root|var|var/lib)?|(/usr(/local)?)?(/s?bin|/lib)?")
 
 
 class PathError(NamedTuple):
@@ -246,6 +247,8 @@ class Filesystem:
             entry = self.files.entries[path]
             remedy = f"on {mount}: give that user access to it"
             remedy += ", or run as its owner" if entry and entry.uid else ""
+        elif _SYSTEM_DIRECTORY.fullmatch(path):
+            remedy = "a directory of the system: use one that belongs to that user instead"
         who = f"user {user.uid}" if user.uid else "root without CAP_DAC_OVERRIDE"
         return (
             f"a process of {self.name} runs as {who}, who may not {verb} {path} "

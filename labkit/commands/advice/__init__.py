@@ -8,8 +8,5 @@ During an incident, each entry point runs only the rules that it lists as being 
 line. Any other rule, and so any new one, is withheld: see `records/help_policy.py`.
 """
 
-from labkit.commands.explain import NO_EVIDENCE as NO_EVIDENCE
-from labkit.commands.explain import RuleGuard as RuleGuard
-
 OUTPUT_CHARACTERS_MAX = 6000
 """The length of the end of a command's output that the rules read."""

@@ -16,23 +16,16 @@ from labkit.records.help_policy import Help
 Rules = Callable[[Context], Iterable[Finding]]
 
 
-def findings_of(facts: Facts, subject: Subject, rules: Rules | None = None) -> list[Finding]:
+def findings_of(facts: Facts, subject: Subject, rules: Rules) -> list[Finding]:
     """Return the findings on an object that may be shown, causes first. Nothing is raised.
 
-    A caller that has read the object names the `rules` that it needs, which is much quicker than
-    looking the object up and running all of them.
+    The caller has read the object, and names the `rules` that it needs. No other object is visited.
     """
     if not facts.help.allows(Help.DIAGNOSIS, subject.name, subject.namespace):
         return []
     context = Context(facts, is_asked=False)
     with RuleGuard():
-        if rules is None:
-            from labkit.commands.explain.survey import examine_alone
-
-            findings = examine_alone(context, subject)
-        else:
-            findings = list(rules(context))
         # A finding may be about another object too, such as the server that a client misses.
-        allowed = [item for item in findings if facts.help.allows(Help.DIAGNOSIS, item.text)]
+        allowed = [item for item in rules(context) if facts.help.allows(Help.DIAGNOSIS, item.text)]
         return [concealed(finding, context.secrets) for finding in allowed]
     return []

@@ -16,7 +16,6 @@ from labkit.client.diagnosis.diagnose import diagnose
 from labkit.client.diagnosis.docker_facts import Container
 from labkit.client.diagnosis.findings import (
     Evidence,
-    Finding,
     Report,
     Section,
     Severity,
@@ -110,14 +109,6 @@ def explain_connection(
     return report
 
 
-def examine_alone(context: Context, subject: Subject) -> list[Finding]:
-    """Return the findings on an object, without visiting those that it depends on."""
-    keys = find_keys(context.facts, f"{subject.kind.lower()}/{subject.name}", subject.namespace)
-    report = Report(subject.name)
-    _Survey(context, report, follows_needs=False).run(keys)
-    return report.findings
-
-
 class _Examination(NamedTuple):
     """The two independent looks at an object: the rules, and the comparison of its state."""
 
@@ -150,8 +141,7 @@ def _add_differences(
 
 
 class _Survey:
-    def __init__(self, context: Context, report: Report, *, follows_needs: bool = True) -> None:
-        self._follows_needs = follows_needs
+    def __init__(self, context: Context, report: Report) -> None:
         self._context, self._facts, self._report = context, context.facts, report
         self._visited: set[str] = set()
         self._skipped: set[str] = set()
@@ -189,7 +179,7 @@ class _Survey:
         section = self._attempt(examination.title, examination.look_for_causes)
         section = section or Section(examination.title)
         differences = self._attempt(examination.title, lambda: list(examination.compare()))
-        for need in section.needs if self._follows_needs else ():
+        for need in section.needs:
             self._visit(need)
         has_faulty_need = not self._faulty.isdisjoint(section.needs)
         _add_differences(

@@ -82,9 +82,7 @@ def unapplied_card(findings: Sequence[Finding], lead: str = "Not yet: ") -> Card
     result, _, reason = findings[0].text.partition(": ")
     remarks = [Remark(f"{reason[:1].upper()}{reason[1:]}.")]
     remarks += [Remark(f"{finding.text}.") for finding in findings[1:]]
-    commands = "\n".join(
-        dict.fromkeys(finding.next_command or finding.command for finding in findings)
-    )
+    commands = "\n".join(dict.fromkeys(finding.next_command for finding in findings))
     remarks.append(Remark("Run this in the terminal or in a new cell, and check again:", commands))
     return Card("unmet", f"{lead}{result}.", remarks=remarks)
 

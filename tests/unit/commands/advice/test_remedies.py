@@ -15,10 +15,13 @@ from labkit.commands.compose import COMMANDS as COMPOSE
 from labkit.commands.docker import COMMANDS as DOCKER
 from labkit.commands.grammar.flags import FlagError, parse_flags
 from labkit.commands.grammar.tree import Command
+from labkit.commands.kubectl.commands import command_tree
 
 PACKAGES = ("client/diagnosis", "commands/advice", "commands/explain", "commands/unapplied")
+KUBECTL = command_tree()
 VALUE = "VALUE"
 DOCKER_FIELD = re.compile(r"(.+\.)?(docker|manager)|docker_command\(.*\)")
+BARE_FLAG = re.compile(r"`(?:(?:service \w+|up|run) )?--([a-z][a-z-]*)[` =]")
 HARMFUL = re.compile(r"--privileged|chmod (-R )?(777|a\+w)|docker\.sock|--cap-add.ALL|unconfined")
 
 
@@ -98,6 +101,16 @@ def test_every_docker_command_can_be_parsed(texts):
 )
 def test_an_unknown_flag_or_command_is_noticed(text):
     assert any(map(problem_of, commands_in(text)))
+
+
+def test_a_flag_that_is_named_without_its_program_exists(texts):
+    commands = [*DOCKER.commands, *COMPOSE.commands, *KUBECTL.commands]
+    tables = [DOCKER.option_table, COMPOSE.option_table, KUBECTL.option_table]
+    tables += [command.table for command in commands]
+    known = {flag.long for table in tables for flag in table} | {"help"}
+    named = {name for text in texts for name in re.findall(BARE_FLAG, text)}
+    assert len(named) > 20
+    assert named - known == set()
 
 
 def test_no_remedy_gives_up_isolation(texts):
