@@ -302,7 +302,7 @@ class Verdicts:
             if self._is_repaired(step):
                 mistake = _REPAIRED
             if unapplied and not mistake:
-                mistake = f"{unapplied[0].text}. Run `{unapplied[0].command}`."
+                mistake = f"{unapplied[0].text}. Run `{unapplied[0].next_command}`."
             self._report_wrong(step, mistake, failure, report)
 
     def _is_repaired(self, step: Step) -> bool:

@@ -222,7 +222,9 @@ class Trial(Runner):
             findings = [item for report in reports for item in report.findings if item.is_fault]
         except LabkitError as error:
             return f"`explain` could not tell why: {error.message}"
-        lines = (line for item in findings[:_MAX_FINDINGS] for line in (item.text, *item.output))
+        lines = (
+            line for item in findings[:_MAX_FINDINGS] for line in (item.text, *item.evidence.output)
+        )
         return "\n".join(lines)
 
     # -- requests --------------------------------------------------------------------------------
