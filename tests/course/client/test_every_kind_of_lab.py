@@ -109,18 +109,14 @@ def test_a_trusted_notebook_under_papermill(own, tmp_path):
 
 @pytest.mark.release
 @pytest.mark.parametrize(
-    ("path", "first_cell", "name"),
-    [
-        ("notebooks/02-*.ipynb", "%lab part", "chapter-02"),
-        ("exercises/02-*/02-*.ipynb", "%load_ext labkit", "exercise-02"),
-    ],
+    ("path", "name"),
+    [("notebooks/02-*.ipynb", "chapter-02"), ("exercises/02-*/02-*.ipynb", "exercise-02")],
     ids=["chapter", "exercise"],
 )
-def test_a_lesson(own, course, path, first_cell, name):
+def test_a_lesson(own, course, path, name):
     notebook = next(course.glob(path))
     cells = [cell for cell in nbformat.read(notebook, 4).cells if cell.cell_type == "code"]
-    count = next(number for number, cell in enumerate(cells, 1) if first_cell in cell.source)
-    opening = [(cell.source, cell.id) for cell in cells[:count]]
+    opening = [(cell.source, cell.id) for cell in cells[:2]]  # the seed, and the lesson's start
     assert run_in_kernel(notebook.parent, *opening) == own.lesson(name).home
 
 

@@ -65,7 +65,7 @@ def test_an_empty_dir_keeps_the_mode_that_its_container_gave_it(node, settings):
 
 
 def test_an_empty_dir_whose_set_up_failed_is_set_up_again(node, monkeypatch):
-    def refuse(*_):
+    def refuse(*_, **__):
         raise OSError(errno.EINVAL, "Invalid argument")
 
     monkeypatch.setattr(volumes, "set_owner", refuse)
