@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 import time
 
-from labkit.cluster.gossip.simulation import measure
+from tests.support.gossip_simulation import measure
 
 SIZES = (3, 10, 30, 100, 300, 1000)
 

@@ -8,8 +8,8 @@ from typing import Any
 from labkit.base.environment.sim.rng import seeded
 from labkit.base.environment.sim.trace import Trace
 from labkit.cluster.control.controller import Write
-from labkit.cluster.control.simulation import Admit, Check, Faults, Make, Simulation
 from labkit.cluster.control.view import View
+from tests.support.control_simulation import Admit, Check, Faults, Make, Simulation
 
 
 def simulate(

@@ -15,12 +15,12 @@ from typing import Any
 from labkit.base.environment.sim.rng import seeded
 from labkit.cluster.control import Controller, View, Write
 from labkit.cluster.control.controller import NEW
-from labkit.cluster.control.simulation import Faults, Simulation
 from labkit.cluster.swarm import controllers
 from labkit.cluster.swarm.objects import EMPTY, Cluster, Node, Secret, Service, Task, key_of
 from labkit.cluster.swarm.overlays import create_network
 from labkit.cluster.swarm.specs import mode_of, specs_equal
 from labkit.cluster.swarm.states import TaskState
+from tests.support.control_simulation import Faults, Simulation
 from tests.support.swarm_simulation.nodes import Agent, Fleet
 from tests.support.swarm_simulation.users import NETWORK, SECRETS, SimulatedUsers
 

@@ -12,10 +12,10 @@ from dataclasses import dataclass, field, replace
 from labkit.cluster.control import Object, Outcome, Update, View, Write
 from labkit.cluster.control.view import IndexOf
 from labkit.cluster.swarm.dispatcher import assignments, files_of, report_writes
-from labkit.cluster.swarm.executor import STAGES, advance
 from labkit.cluster.swarm.objects import Assignment, TaskStatus
 from labkit.cluster.swarm.states import TaskState
 from labkit.cluster.swarm.tasks import INDEXES
+from tests.support.swarm_simulation.executor import STAGES, advance
 
 _BEAT_S = 1.0
 _ONCE_S = 1.0

@@ -9,9 +9,9 @@ from labkit.base.environment.interfaces import Rng
 from labkit.base.errors import LabkitError
 from labkit.base.types import Json
 from labkit.cluster.control import Object, View, Write
-from labkit.cluster.control.simulation import Simulation
 from labkit.cluster.swarm.api.nodes import update_node
 from labkit.cluster.swarm.api.services import create_service, remove_service, update_service
+from tests.support.control_simulation import Simulation
 from tests.support.swarm_simulation.nodes import Fleet
 
 NETWORK = "net-shop"

@@ -8,8 +8,8 @@ from labkit.base.environment.sim.network import Link
 from labkit.base.environment.sim.rng import seeded
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.cluster.gossip import Gossip, GossipOptions, GossipRecord, Member, Status, Table
-from labkit.cluster.gossip.simulation import Group, measure
 from labkit.cluster.gossip.types import Ack, Ping, PingRequest, Sync
+from tests.support.gossip_simulation import Group, measure
 
 pytestmark = pytest.mark.long
 

@@ -2,7 +2,6 @@
 
 from dataclasses import replace
 
-from labkit.cluster.swarm.executor import advance
 from labkit.cluster.swarm.objects import (
     KINDS,
     Assignment,
@@ -18,6 +17,7 @@ from labkit.cluster.swarm.objects import (
     to_plain,
 )
 from labkit.cluster.swarm.states import STATES, TaskState
+from tests.support.swarm_simulation.executor import advance
 
 SPEC = {"ContainerSpec": {"Image": "busybox:latest", "Env": ["A=1", "B=\n"]}}
 

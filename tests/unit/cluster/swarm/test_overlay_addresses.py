@@ -4,10 +4,10 @@ import pytest
 
 from labkit.base.errors import LabkitError
 from labkit.cluster.control import View
-from labkit.cluster.control.simulation import Faults
 from labkit.cluster.swarm.overlay_config import OverlaySets
 from labkit.cluster.swarm.overlays import attach_container, create_network, remove_network
 from labkit.cluster.swarm.states import TaskState
+from tests.support.control_simulation import Faults
 from tests.unit.cluster.swarm.swarm_kit import begin, respec, run_seed, running, service
 
 SEEDS = range(25)

@@ -2,8 +2,8 @@
 
 import pytest
 
-from labkit.cluster.control.simulation import Faults
 from labkit.cluster.swarm.states import TaskState
+from tests.support.control_simulation import Faults
 from tests.unit.cluster.swarm.swarm_kit import (
     begin,
     change,

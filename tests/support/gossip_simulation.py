@@ -79,7 +79,7 @@ class Group:
         member.tick()
         self._flush(member)
 
-    def _deliver(self, source: int, target: int, message: Any) -> None:  # noqa: ARG002
+    def _deliver(self, source: int, target: int, message: Any) -> None:
         member = self.members.get(target)
         if member is not None and target not in self.down:
             member.receive(message)

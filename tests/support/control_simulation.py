@@ -2,7 +2,7 @@
 
 Each actor has its own lagging view of one store. Writes may conflict or lose their response, actors
 crash and restart from the store, and the clock jumps. `checks` inspect the store after every
-revision and raise AssertionError. Start with `simulate`.
+revision and raise AssertionError. Start with `simulation.simulate`.
 """
 
 from __future__ import annotations
