@@ -49,7 +49,7 @@ def test_lost_writes_stand_left_of_their_cause_and_the_rest_right_of_it():
 
 def test_an_exam_shows_the_loss_without_its_cause(tmp_path, monkeypatch):
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path))
-    lab = FakeLab({"GET /v1/loads": [RECORDED], "(GET|POST) /v1/loads.*": RECORDED}).lab_client()
+    lab = FakeLab({"(GET|POST) /v1/loads.*": RECORDED, "GET /v1/loads": [RECORDED]}).lab_client()
     pause_advice(lab.selection.paths, int(time.time()) + 60)
     surface = BufferSurface()
     load.run(["web"], lab, surface)
