@@ -9,12 +9,10 @@ from __future__ import annotations
 import atexit
 import gc
 import io
-import os
 import sys
 from collections.abc import Callable, Sequence
 
 from labkit.base.errors import LabkitError
-from labkit.base.lab.paths import LabPaths
 from labkit.cli.subcommands import ENTRIES, load_handler
 from labkit.records.exam_journal import refuse_during_exam, running_exam
 
@@ -59,27 +57,28 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 def _run(name: str, args: list[str]) -> int:
-    run, first_args = load_handler("labkit", COMMANDS[name][1])
-    paths = LabPaths.from_environment()
+    from labkit.client.selection import Selection
+
+    handler, first_args = load_handler("labkit", COMMANDS[name][1])
+
+    def run(selection: Selection) -> int:
+        return handler([*first_args, *args], selection=selection)
+
+    selection = Selection.from_environment()
+    is_incident = [name, *args[:1]] == ["drill", "incident"]
     # Outside an exam, starting an incident again records itself.
-    if name in _RECORDED or ([name, *args[:1]] == ["drill", "incident"] and running_exam(paths)):
+    if name in _RECORDED or (is_incident and running_exam(selection.paths)):
         from labkit.cli.terminal.recorded import run_recorded
-        from labkit.client.selection import Selection
 
-        def run_with(selection: Selection) -> int:
-            from labkit.base.variables import replace_environment
-
-            replace_environment(selection.environment())  # AMBIENT: until handlers take it
-            return run([*first_args, *args])
-
-        return run_recorded([name, *args], run_with, Selection.from_environment())
+        return run_recorded([name, *args], run, selection)
     if name in ("drill", "review", "project", "handin", "rehearse"):
-        refuse_during_exam(f"labkit {name}", paths)
-    return run([*first_args, *args])
+        refuse_during_exam(f"labkit {name}", selection.paths)
+    return run(selection)
 
 
 def run_installed(program: str, argv: Sequence[str]) -> int:
     """Run `docker …`, `kubectl …` or `helm …` with the installed `program`, and record it."""
+    from labkit.base.variables import ENVIRONMENT, replace_environment
     from labkit.cli.terminal.installed_client import needs_own_client, run_client
     from labkit.cli.terminal.recorded import run_recorded
     from labkit.client.selection import Selection
@@ -88,7 +87,8 @@ def run_installed(program: str, argv: Sequence[str]) -> int:
 
     def run() -> int:
         if needs_own_client(program, argv, selection):
-            os.environ.pop("DOCKER_BUILDKIT", None)  # `labkit env` set it for the real client
+            # This process now takes the place of the real client, for which `labkit env` set it.
+            replace_environment({k: v for k, v in ENVIRONMENT.items() if k != "DOCKER_BUILDKIT"})
             return main(argv)
         return run_recorded(
             argv, lambda recorded: run_client(program, argv, recorded), selection, is_installed=True

@@ -77,11 +77,11 @@ _VALUES = {
 }
 
 
-def main(argv: Sequence[str]) -> int:
+def main(argv: Sequence[str], selection: Selection) -> int:
     """Run `labkit completion SHELL`, or `labkit completion next LINE`, which the script calls."""
     surface = TerminalSurface()
     if argv[:1] == ["next"]:
-        for completion in next_words(" ".join(argv[1:])):
+        for completion in next_words(" ".join(argv[1:]), selection):
             surface.out(f"{completion.text}\t{completion.detail or completion.kind}\n")
         return 0
     line = parse_command_line("labkit completion", TABLE, argv, surface)
@@ -98,7 +98,7 @@ def main(argv: Sequence[str]) -> int:
     return 0
 
 
-def next_words(line: str) -> list[Completion]:
+def next_words(line: str, selection: Selection) -> list[Completion]:
     """Return the completions for a line of `labkit`, `docker` or `kubectl`, or none on an error."""
     program, *words = line.split() or [""]
     if program in ("docker", "kubectl"):
@@ -110,7 +110,7 @@ def next_words(line: str) -> list[Completion]:
             Completion(name, "command", text) for name, text in names if name.startswith(current)
         ]
     try:
-        return _complete_subcommand(words[0], words[1:], current, Selection.from_environment())
+        return _complete_subcommand(words[0], words[1:], current, selection)
     except (LabkitError, OSError, ValueError):
         return []
 
@@ -126,7 +126,7 @@ def _complete_subcommand(
     if name == "kubectl":
         from labkit.commands.kubectl.completion import complete as complete_kubectl
 
-        return complete_kubectl(words, current, selection=selection, paths=selection.paths)
+        return complete_kubectl(words, current, selection=selection)
     if name == "swarm":
         from labkit.commands.swarm.forwarding import complete as complete_swarm
 

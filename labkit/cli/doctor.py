@@ -37,12 +37,12 @@ TABLE = Tree(
 )
 
 
-def main(words: Sequence[str]) -> int:
+def main(words: Sequence[str], selection: Selection) -> int:
     """Run `labkit WORDS`. Raises LabkitError."""
     return dispatch(
         TABLE,
         words,
-        LabClient(Selection.from_environment()),
+        LabClient(selection),
         TerminalSurface(),
         package=__package__,
         misuse=2,

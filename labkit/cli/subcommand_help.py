@@ -38,7 +38,7 @@ def help_arguments(topic: Sequence[str]) -> list[str]:
 
 def suggest(program: str, name: str) -> str:
     """Return what to type in place of `PROGRAM NAME`, which is no command."""
-    from labkit.commands.advice.typed_line import closest
+    from labkit.client.diagnosis.patterns import closest
 
     nearest = name if name in ENTRIES else closest(name, ENTRIES)
     if nearest is None:

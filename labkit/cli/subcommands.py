@@ -2,7 +2,7 @@
 
 Imports dominate start-up time, and `labkit docker ps` should cost little more than starting Python.
 Each handler is therefore named by a string, `module:function [FIRST_ARG]`, and imported only when
-it runs.
+it runs. A handler of `labkit` gets the arguments and a `selection`.
 """
 
 from __future__ import annotations

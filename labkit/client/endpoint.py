@@ -29,9 +29,6 @@ if TYPE_CHECKING:
     import ssl
 
 
-IMPLICIT_HOST_VARIABLE = "LABKIT_IMPLICIT_HOST"  # AMBIENT
-
-
 @dataclass(frozen=True, slots=True)
 class Endpoint:
     """An engine's address and TLS settings.
@@ -225,47 +222,3 @@ def _from_context(contexts_dir: Path, name: str) -> Endpoint:
     verify = not docker.get("SkipTLSVerify", False)
     uses_tls = (certificates.is_dir() or not verify) and not str(host).startswith(("unix", "ssh"))
     return Endpoint(str(host), name, certificates if uses_tls else None, verify)
-
-
-# AMBIENT: everything below goes once its callers have a Selection.
-def _ambient() -> tuple[EngineSettings, LabPaths]:
-    from labkit.client.selection import Selection
-
-    selection = Selection.from_environment()
-    return selection.engine, selection.paths
-
-
-def certificate_dir() -> Path:
-    return _ambient()[0].certificate_dir
-
-
-def docker_config_dir() -> Path:
-    return _ambient()[0].config_dir
-
-
-def load_config() -> dict[str, Any]:
-    return _ambient()[0].load_config()
-
-
-def read_config() -> dict[str, Any]:
-    return _ambient()[0].read_config()
-
-
-def read_contexts() -> dict[str, dict[str, Any]]:
-    return _ambient()[0].read_contexts()
-
-
-def chosen_host() -> str:
-    return _ambient()[0].host
-
-
-def defaults_to_lab() -> bool:
-    return _ambient()[0].defaults_to_lab
-
-
-def current_context() -> str:
-    return _ambient()[0].current_context(_ambient()[1])
-
-
-def resolve(*, host: str | None = None, context: str | None = None) -> Endpoint | None:
-    return _ambient()[0].resolve(_ambient()[1], host=host, context=context)

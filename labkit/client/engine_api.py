@@ -41,16 +41,15 @@ class EngineApi:
 
     def __init__(
         self,
-        selection: Selection | str | None = None,
-        address: str | None = None,
+        selection: Selection,
+        address: str | None,
         *,
         tls: ssl.SSLContext | None = None,
         timeout_s: float | None = None,
         name: str = "",
     ) -> None:
-        self._selection = selection if isinstance(selection, Selection) else None  # AMBIENT
-        address = selection if isinstance(selection, str) else address  # AMBIENT
-        self.address = address or f"unix://{self.selection.paths.docker_socket}"
+        self.selection = selection
+        self.address = address or f"unix://{selection.paths.docker_socket}"
         self.context_name = name
         self.is_default = not address
         """True if no engine was chosen, so that Swarm's commands may go to a manager."""
@@ -59,10 +58,6 @@ class EngineApi:
         self._api_version: str | None = None
         # Called before the first connection, so commands such as help do not start the engine.
         self.wake: Callable[[], object] | None = None
-
-    @property
-    def selection(self) -> Selection:
-        return self._selection or Selection.from_environment()
 
     @property
     def is_local_lab(self) -> bool:
@@ -99,18 +94,12 @@ class EngineApi:
         """Return a client for the lab host's engine, whichever engine is selected."""
         return cls(selection, f"unix://{selection.paths.docker_socket}", timeout_s=timeout_s)
 
-    @classmethod
-    def from_environment(cls, *, host: str | None = None, context: str | None = None) -> Self:
-        client = cls.selected(Selection.from_environment(), host=host, context=context)
-        client._selection = None
-        return client
-
     def with_selection(self, selection: Selection) -> Self:
         """Return a client with the same connections, for a selection of the same engine."""
         from copy import copy
 
         client = copy(self)
-        client._selection = selection
+        client.selection = selection
         return client
 
     # -- connections ---------------------------------------------------------------------
@@ -426,15 +415,11 @@ class LabApi(EngineApi):
 
     def __init__(
         self,
-        selection: Selection | str | None = None,
+        selection: Selection,
         address: str | None = None,
         *,
         timeout_s: float | None = _LAB_TIMEOUT_S,
     ) -> None:
-        if not isinstance(selection, Selection):  # AMBIENT
-            address = selection or f"unix://{Selection.from_environment().paths.lab_socket}"
-            super().__init__(address, timeout_s=timeout_s)
-            return
         address = address or f"unix://{selection.paths.lab_socket}"
         super().__init__(selection, address, timeout_s=timeout_s)
 

@@ -19,8 +19,6 @@ from labkit.client.engine_api import LabApi
 from labkit.client.node_contexts import node_contexts
 from labkit.client.proxy_bypass import is_extended
 from labkit.client.selection import CLUSTER_VARIABLES, ENGINE_VARIABLES, Selection, is_implicit
-from labkit.client.selection import TARGET_VARIABLES as TARGET_VARIABLES
-from labkit.client.selection import VARIABLES as VARIABLES
 from labkit.client.spawn import ensure_daemon, is_daemon_running
 
 SETTING = "LABKIT_LESSON_ENGINE"
@@ -99,28 +97,3 @@ def _is_hollow(paths: LabPaths) -> bool:
             return bool(lab.json("GET", "/v1/status")["mode"] == "hollow")
     except LabkitError:
         return False  # a lab that fails to start is no reason to enter another engine
-
-
-# AMBIENT: everything below goes once its callers have a Selection.
-def is_in_lesson() -> bool:
-    return Selection.from_environment().is_in_lesson
-
-
-def set_aside(*, keep: Collection[str] = (), needs_lab: bool = False) -> str:
-    selection, settings = for_lesson(Selection.from_environment(), keep=keep, needs_lab=needs_lab)
-    replace_environment(selection.environment())
-    return settings
-
-
-def set_aside_cluster() -> str:
-    selection, settings = with_lab_cluster(Selection.from_environment())
-    replace_environment(selection.environment())
-    return settings
-
-
-def put_back() -> None:
-    replace_environment(Selection.from_environment().outside_lesson().environment())
-
-
-def update_implicit_values() -> None:
-    replace_environment(Selection.from_environment().environment())

@@ -25,18 +25,10 @@ class KubeClient(KubeApi):
         headers: Mapping[str, str | tuple[str, ...]] | None = None,
         patience_s: float = DEFAULT_TIMEOUT_S,
         *,
-        selection: Selection | None = None,
+        selection: Selection,
     ) -> None:
         super().__init__(context, headers, patience_s)
-        self._selection = selection
-
-    @property
-    def selection(self) -> Selection:
-        return self._selection or Selection.from_environment()
-
-    @selection.setter
-    def selection(self, selection: Selection) -> None:
-        self._selection = selection
+        self.selection = selection
 
     def request(
         self,

@@ -185,20 +185,13 @@ def _pipe_path(content: bytes) -> Iterator[str]:
         yield f"/dev/fd/{reader}"
 
 
-def chosen_kubeconfig() -> str:
-    """Return the KUBECONFIG that the user has set, or ""."""
-    return Selection.from_environment().kubeconfig  # AMBIENT
-
-
 def config_files(
-    selection: Selection | LabPaths, explicit: str = "", context: str = ""
+    selection: Selection, explicit: str = "", context: str = ""
 ) -> list[Path]:
     """Return the kubeconfig files to read: `explicit`, KUBECONFIG, or the lab's own.
 
     When `context` is given, the default also includes the user's ~/.kube/config.
     """
-    if isinstance(selection, LabPaths):  # AMBIENT
-        selection = replace(Selection.from_environment(), paths=selection)
     if explicit:
         return [Path(explicit)]
     if chosen := [Path(entry) for entry in selection.kubeconfig.split(":") if entry]:
@@ -251,7 +244,7 @@ def merge_configs(files: Iterable[Path]) -> MergedConfig:
 
 
 def read_context(
-    selection: Selection | LabPaths,
+    selection: Selection,
     *,
     config: str = "",
     context: str = "",
@@ -263,8 +256,6 @@ def read_context(
     `context` replaces the current context, and `user` that context's user. `overrides` holds
     settings of the context, cluster and user that replace the kubeconfig's, like kubectl's flags.
     """
-    if isinstance(selection, LabPaths):  # AMBIENT
-        selection = replace(Selection.from_environment(), paths=selection)
     files = config_files(selection, config, context)
     is_named = config or selection.kubeconfig.strip(":")
     merged = merge_configs(files if is_named else files[:1])

@@ -26,12 +26,10 @@ from labkit.records.labs.labs import (
 OWN = "own"
 """The name of the learner's lab."""
 _LAST_CELL = "last-cell.json"
-_VARIABLES = ("LABKIT_HOME", "LABKIT_RUN", *inherited.VARIABLES, *proxy_bypass.VARIABLES)
 
 
-def current_name(paths: LabPaths | None = None) -> str:
+def current_name(paths: LabPaths) -> str:
     """Return the name of the lab with these directories."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     lab = lab_at(paths)
     return lab.name if lab else OWN
 
@@ -41,18 +39,16 @@ def title_of(name: str) -> str:
     return "your own lab" if name == OWN else f"the lab {name}"
 
 
-def existing_labs(paths: LabPaths | None = None) -> dict[str, LessonLab | None]:
+def existing_labs(paths: LabPaths) -> dict[str, LessonLab | None]:
     """Return the lessons' labs by name, with None for the learner's."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     return {OWN: None, **{lab.name: lab for lab in all_labs(paths)}}
 
 
-def name_here(name: str, paths: LabPaths | None = None) -> str:
+def name_here(name: str, paths: LabPaths) -> str:
     """Return the name of the lab that `name` means in the working directory.
 
     Within a second copy of a course, `exercise-11` means that copy's lab, `exercise-11.2`.
     """
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     with suppress(OSError):
         for lab in all_labs(paths):
             is_here = bool(lab.copy) and Path.cwd().is_relative_to(lab.copy)
@@ -61,9 +57,8 @@ def name_here(name: str, paths: LabPaths | None = None) -> str:
     return name
 
 
-def find_lab(name: str, paths: LabPaths | None = None) -> LessonLab | None:
+def find_lab(name: str, paths: LabPaths) -> LessonLab | None:
     """Return the lab with this name, or None for the learner's. Raises LabkitError."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     if name == PRACTICE and not is_enabled():
         return None
     labs = existing_labs(paths)
@@ -82,38 +77,8 @@ def in_lesson_lab(selection: Selection, lab: LessonLab | None) -> Selection:
     return selection.in_lab(lab.paths if lab else selection.paths.own)
 
 
-def selection() -> dict[str, str]:
-    """Return the variables that select this process's lab, engine and cluster."""
-    return {name: os.environ[name] for name in _VARIABLES if name in os.environ}
-
-
-def changes_since(previous: Mapping[str, str]) -> dict[str, str | None]:
-    """Return the variables that differ from an earlier `selection`, with None for unset ones."""
-    values = {name: os.environ.get(name) for name in _VARIABLES}
-    return {name: value for name, value in values.items() if value != previous.get(name)}
-
-
-def restore(variables: Mapping[str, str]) -> None:
-    """Return to an earlier `selection`."""
-    os.environ.update(variables)
-    for name in _VARIABLES - variables.keys():
-        os.environ.pop(name, None)
-
-
-@contextmanager
-def selected(lab: LessonLab | None) -> Iterator[None]:
-    """Select a lab until the block ends."""
-    previous = selection()
-    try:
-        select(lab)
-        yield
-    finally:
-        restore(previous)
-
-
-def record_last_cell(paths: LabPaths | None = None) -> None:
+def record_last_cell(paths: LabPaths) -> None:
     """Record the lab and the directory of the cell that has just run, for new terminals."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     with suppress(OSError):
         name, directory = current_name(paths), Path.cwd()
         if last_cell(paths) != (name, directory):
@@ -122,9 +87,8 @@ def record_last_cell(paths: LabPaths | None = None) -> None:
             )
 
 
-def last_cell(paths: LabPaths | None = None) -> tuple[str, Path] | None:
+def last_cell(paths: LabPaths) -> tuple[str, Path] | None:
     """Return the name of the lab and the directory in which the learner last ran a cell."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     try:
         record = json.loads((paths.own.home / _LAST_CELL).read_bytes())
         return str(record["lab"]), Path(record["directory"])

@@ -1,4 +1,4 @@
-"""Selecting, resuming and discarding the lab of a lesson."""
+"""Resuming and discarding the lab of a lesson."""
 
 from __future__ import annotations
 
@@ -26,17 +26,6 @@ from labkit.records.labs.labs import (
 _RESUME_TIMEOUT_S = 120.0
 _QUERY_TIMEOUT_S = 2.0
 _holds = ExitStack()
-
-
-def select(lab: LessonLab | None) -> None:
-    """Switch this process and its future children to a lesson's lab, or to the learner's.
-
-    An engine or a cluster outside the previous lab stays selected.
-    """
-    selection = Selection.from_environment()  # AMBIENT
-    if (paths := lab.paths if lab else selection.paths.own) != selection.paths:
-        variables = {"LABKIT_HOME": str(paths.home), "LABKIT_RUN": str(paths.run)}
-        replace_environment(selection.in_lab(paths).environment() | variables)
 
 
 def use(lab: LessonLab) -> None:
@@ -151,9 +140,8 @@ def release() -> None:
     _holds.close()
 
 
-def spare_ports(paths: LabPaths | None = None) -> dict[int, int]:
+def spare_ports(paths: LabPaths) -> dict[int, int]:
     """Map the selected lesson's TCP ports that were in use to those that replace them."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     spares = {}
     if lab := lab_at(paths):
         with suppress(LabkitError):  # a lab that does not run publishes nothing

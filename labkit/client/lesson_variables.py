@@ -38,9 +38,8 @@ def values_on_leaving() -> dict[str, str | None]:
     return {**_parse(ENVIRONMENT[_REPLACED]), _REPLACED: None}
 
 
-def values_on_entering(paths: LabPaths | None = None) -> dict[str, str | None]:
+def values_on_entering(paths: LabPaths) -> dict[str, str | None]:
     """Return the selected lab's variables, with the record of what they replace."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     variables = recorded_variables(paths.home)
     before = {**ENVIRONMENT, **values_on_leaving(), _CONTEXT: None}  # `inherited` keeps that one
     replaced = {name: before.get(name) for name in variables}

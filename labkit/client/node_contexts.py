@@ -37,15 +37,13 @@ def _node_names(paths: LabPaths) -> list[str]:
         return []
 
 
-def node_address(name: str, paths: LabPaths | None = None) -> str:
+def node_address(name: str, paths: LabPaths) -> str:
     """Return the address of a node's engine."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     return f"unix://{paths.run / 'nodes' / name / 'docker.sock'}"
 
 
-def node_contexts(paths: LabPaths | None = None) -> dict[str, dict[str, Any]]:
+def node_contexts(paths: LabPaths) -> dict[str, dict[str, Any]]:
     """Return the context metadata of each node that has an engine, by name."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     contexts = {}
     for name in _node_names(paths):
         contexts[name] = {
@@ -56,9 +54,8 @@ def node_contexts(paths: LabPaths | None = None) -> dict[str, dict[str, Any]]:
     return contexts
 
 
-def selected_node(paths: LabPaths | None = None) -> str:
+def selected_node(paths: LabPaths) -> str:
     """Return the node that `docker context use` selected, or ""."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     for name in _node_names(paths):
         with suppress(OSError):  # the node was just removed
             if _node_mark(name, paths).exists():
@@ -66,9 +63,8 @@ def selected_node(paths: LabPaths | None = None) -> str:
     return ""
 
 
-def select_node(name: str, paths: LabPaths | None = None) -> None:
+def select_node(name: str, paths: LabPaths) -> None:
     """Make a node the current context, or none for "". Raises CommandError."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     try:
         while previous := selected_node(paths):
             _node_mark(previous, paths).unlink(missing_ok=True)
@@ -78,18 +74,16 @@ def select_node(name: str, paths: LabPaths | None = None) -> None:
         raise CommandError(f"cannot write {error.filename}: {error.strerror}") from None
 
 
-def lesson_context(paths: LabPaths | None = None) -> str:
+def lesson_context(paths: LabPaths) -> str:
     """Return the stored context that `docker context use` selected in a lesson, or ""."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     try:
         return (paths.client_state / _MARK).read_text(errors="replace")
     except OSError:
         return ""
 
 
-def select_lesson_context(name: str, paths: LabPaths | None = None) -> None:
+def select_lesson_context(name: str, paths: LabPaths) -> None:
     """Make a stored context the current one for this lab's lesson only. Raises CommandError."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     try:
         paths.prepare()
         (paths.client_state / _MARK).write_text(name)

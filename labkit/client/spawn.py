@@ -62,7 +62,7 @@ def has_daemon_died(paths: LabPaths) -> bool:
 
 
 def ensure_daemon(
-    paths: LabPaths | None = None,
+    paths: LabPaths,
     wait_s: float = 90.0,
     options: Sequence[str] = (),
     settings: Mapping[str, str] | None = None,
@@ -76,7 +76,6 @@ def ensure_daemon(
     seconds. The default is long because imports are a hundred times slower on an emulated CPU, and
     a busy host is slow to boot the lab's own kernel. Raises VersionSkew if it runs other code.
     """
-    paths = paths or LabPaths.from_environment()
     if sys.platform != "linux":
         raise Unsupported(
             "cannot start the lab: its daemon needs Linux",

@@ -227,9 +227,8 @@ def _unused(store: Path) -> Iterator[None]:
 
 
 @contextmanager
-def shrinking_grader_store(paths: LabPaths | None = None) -> Iterator[None]:
+def shrinking_grader_store(paths: LabPaths) -> Iterator[None]:
     """Drop the grader's copies of images after the block, unless another grader uses them."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     try:
         yield
     finally:

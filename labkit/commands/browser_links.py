@@ -18,11 +18,10 @@ _PORTS_MAX = 5
 """A published range must not take all spare ports."""
 
 
-def link_urls(surface: Surface, urls: Iterable[str], paths: LabPaths | None = None) -> None:
+def link_urls(surface: Surface, urls: Iterable[str], paths: LabPaths) -> None:
     """Add a note for each loopback URL that has another port in the user's browser."""
     from labkit.client.lesson_labs import spare_ports
 
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     spares = spare_ports(paths)
     for url in map(urlsplit, urls):
         if url.port and url.scheme in ("http", "https"):

@@ -18,13 +18,15 @@ def run_subcommand(
     argv: Sequence[str],
     package: str = "labkit.instructor.gradebook",
     surface: Surface | None = None,
+    *,
+    selection: Selection,
 ) -> int:
     """Run a subcommand and return its exit code. Raises LabkitError, also for file errors."""
     try:
         return dispatch(
             table,
             argv,
-            LabClient(Selection.from_environment()),
+            LabClient(selection),
             surface or TerminalSurface(),
             package=package,
             misuse=2,

@@ -20,6 +20,7 @@ from labkit.commands.surface import FOREGROUND_NOTICE, Surface
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
+    from labkit.client.selection import Selection
 
 
 IN_CELL_VARIABLE = "LABKIT_IN_CELL"
@@ -263,9 +264,8 @@ def print_error(error: LabkitError, program: str) -> int:
     return error.exit_code
 
 
-def resume_lesson(paths: LabPaths | None = None) -> None:
+def resume_lesson(paths: LabPaths) -> None:
     """Resume the lesson's lab that this shell has selected, if any. Raises LabkitError."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     if paths != paths.own:  # other commands do not pay for these imports
         from labkit.client.lesson_labs import hold
         from labkit.records.labs.labs import lab_at
@@ -275,13 +275,11 @@ def resume_lesson(paths: LabPaths | None = None) -> None:
 
 
 def run_for_lab(
-    name: str, work: Callable[[LabClient, TerminalSurface], int], *, timeout_s: float | None = None
+    name: str, work: Callable[[LabClient, TerminalSurface], int], selection: Selection, *, timeout_s: float | None = None
 ) -> int:
     """Run `labkit NAME …` in a terminal, starting the lab if needed and printing any error."""
     from labkit.client import LabClient, ensure_daemon
-    from labkit.client.selection import Selection
 
-    selection = Selection.from_environment()
     lab = LabClient(selection, timeout_s=timeout_s)
     lab.wake = partial(ensure_daemon, selection.paths)
     surface = TerminalSurface()

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from labkit.base.errors import CommandError
 from labkit.base.version import __version__
-from labkit.records.course.course_copy import learner_home
+from labkit.records.course.course_copy import learner_lab
 
 _LOG_NAME = "client-errors.log"
 _LOG_MAX_BYTES = 1 << 20
@@ -41,7 +41,7 @@ def log_internal_error(error: Exception, *, is_in_rule: bool = False) -> str:
     reason = f"internal error ({type(error).__name__})"
     if isinstance(error, OSError) and error.errno:
         reason = describe_os_error(error)
-    path = learner_home() / _LOG_NAME
+    path = learner_lab().home / _LOG_NAME
     header = f"{time.strftime('%FT%T%z')} labkit {__version__}"
     header += ", in a rule" if is_in_rule else ""
     try:

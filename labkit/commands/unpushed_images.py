@@ -15,10 +15,9 @@ if TYPE_CHECKING:
 
 
 def note_unpushed_images(
-    images: Iterable[str], cluster: str, surface: Surface, selection: Selection | None = None
+    images: Iterable[str], cluster: str, surface: Surface, selection: Selection
 ) -> None:
     """Say what a real `swarm` or `kube` cluster would need. The lab names each repository once."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     body = {"cluster": cluster, "images": sorted(images)}
     with suppress(LabkitError), closing(LabClient(selection)) as lab:
         for image in lab.json("POST", "/v1/unpushed-images", body):

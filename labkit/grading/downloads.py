@@ -63,7 +63,11 @@ def _is_in_use(paths: LabPaths) -> bool:
 
 
 def download_packages(
-    commands: Mapping[str, str], lab: BaseLab, factory: BaseLabFactory, say: Callable[[str], None]
+    commands: Mapping[str, str],
+    lab: BaseLab,
+    factory: BaseLabFactory,
+    say: Callable[[str], None],
+    paths: LabPaths,
 ) -> None:
     """Run each image's install command, and keep its downloads in the store. Raises LabkitError.
 
@@ -80,9 +84,9 @@ def download_packages(
         pending = receipt.with_suffix(".pending")
         try:
             pending.write_text(key, encoding="utf-8")
-            lab.install(image, command)
+            lab.install(image, command, paths)
             if _USES_LISTS.search(command):
-                _follow_new_lists(lab, store, say)
+                _follow_new_lists(lab, store, say, paths)
             # Not the whole cache, which may hold the instructor's private packages.
             share_packages(catalog, store, served_since_ns=pending.stat().st_mtime_ns)
             pending.rename(receipt)
@@ -92,13 +96,15 @@ def download_packages(
             ) from error
 
 
-def _follow_new_lists(lab: BaseLab, store: Path, say: Callable[[str], None]) -> None:
+def _follow_new_lists(
+    lab: BaseLab, store: Path, say: Callable[[str], None], paths: LabPaths
+) -> None:
     """Repeat earlier exercises' commands: new lists may name versions that the store lacks."""
     for receipt in sorted(store.glob("packages-" + "?" * 16)):
         image_id, _, command = receipt.read_text(encoding="utf-8").partition(" ")
         if _USES_LISTS.search(command):
             try:
-                lab.install(image_id, command)
+                lab.install(image_id, command, paths)
             except LabkitError as error:
                 say(f"an earlier exercise must fetch its packages again: {error.message}")
                 receipt.unlink()

@@ -6,13 +6,14 @@ import os
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
+from labkit.records.course.course_copy import learner_lab
 from labkit.records.course.course_location import exercise_files, named_exercise
 from labkit.records.exam_journal import refuse_during_exam
 
 
 def find_exercise(exercise: str | None = None, directory: Path | None = None) -> Path:
     """Return an exercise's directory, given its name or number or the notebook's directory."""
-    refuse_during_exam("a check, a hint or a rehearsal")
+    refuse_during_exam("a check, a hint or a rehearsal", learner_lab())
     requested = exercise or os.getenv("LABKIT_EXERCISE") or ""
     here = directory or Path.cwd()
     if not requested:

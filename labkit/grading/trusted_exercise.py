@@ -15,6 +15,7 @@ from pathlib import Path
 from labkit.base.errors import Forbidden, InvalidParameter
 from labkit.grading.submissions.original import original_exercise
 from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.course_copy import learner_lab
 from labkit.records.course.course_directory import SOURCE, builtin_course, course_files
 from labkit.records.course.course_location import exercise_files, named_exercise
 from labkit.records.course.notebook_file import Notebook
@@ -34,7 +35,7 @@ def trusted_exercise(
     requested = os.getenv("LABKIT_EXERCISE", "")
     if not requested and not any(cell.grade_id for cell in notebook.cells):
         return None
-    refuse_during_exam("a check, a hint or a rehearsal")
+    refuse_during_exam("a check, a hint or a rehearsal", learner_lab())
     path, course = Path(requested).resolve(), _trusted_course(submitted)
     is_path = "/" in requested or requested == "."
     if course is None and not is_path:

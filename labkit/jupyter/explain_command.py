@@ -58,7 +58,7 @@ def explain(
     argv: Sequence[str],
     surface: Surface,
     program: str,
-    selection: Selection | None = None,  # AMBIENT
+    selection: Selection,
 ) -> Report | None:
     """Return the report that a line asks for, or None if it is answered. Raises LabkitError."""
     line = parse_command_line(program, TABLE, argv, surface)
@@ -70,7 +70,6 @@ def explain(
             f"{program} takes a name, a URL, or a source and a destination",
             hint=f"{program} web, or {program} web db:5432",
         )
-    selection = selection or Selection.from_environment()  # AMBIENT
     if not selection.help.allows(Help.GENERAL):
         raise Conflict("nothing is diagnosed during an exam", hint="finish the exam first")
     host = flags["host"].lower()
@@ -159,7 +158,7 @@ def _name_default_namespace(report: Report) -> None:
 
 def _answer(operands: Sequence[str], namespace: str, host: str, selection: Selection) -> Report:
     if not operands:
-        return explain_lab(namespace, selection)
+        return explain_lab(namespace, selection=selection)
     source = operands[0] if len(operands) == 2 else BROWSER
     text = operands[-1]
     name = "/".join(operands)
@@ -186,14 +185,13 @@ def report_text(report: Report) -> str:
     return "\n\n".join(parts)
 
 
-def run_in_terminal(argv: Sequence[str]) -> int:
+def run_in_terminal(argv: Sequence[str], selection: Selection) -> int:
     """Run `labkit explain …`. Return 1 for a fault or what is unsettled. Raises LabkitError."""
     surface = TerminalSurface()
     if list(argv[:1]) == ["docker"]:
         raise InvalidParameter(
             "the start of a container is drawn only in a notebook", hint="%explain docker run …"
         )
-    selection = Selection.from_environment()
     if "--help" not in argv:
         resume_lesson(selection.paths)
     result = explain(argv, surface, "labkit explain", selection)

@@ -43,20 +43,20 @@ TABLE = Tree(
 )
 
 
-def main(words: Sequence[str]) -> int:
+def main(words: Sequence[str], selection: Selection) -> int:
     """Run `labkit WORDS`. Raises LabkitError."""
     from labkit.client import LabClient, ensure_daemon
 
     if {"-h", "--help"} & set(words) and not VIEWS.keys().isdisjoint(words):
         print(view_help(words, "labkit"), end="")
         return 0
-    client = LabClient(Selection.from_environment())
+    client = LabClient(selection)
     client.wake = partial(ensure_daemon, client.selection.paths)
     package = "labkit.jupyter"
     return dispatch(TABLE, words, client, TerminalSurface(), package=package, misuse=2)
 
 
-def lab(argv: Sequence[str]) -> int:
+def lab(argv: Sequence[str], selection: Selection) -> int:
     """Run `labkit lab`. Options other than --help and --trust are passed to JupyterLab."""
     if {"-h", "--help"} & set(argv):
         print(
@@ -70,7 +70,7 @@ def lab(argv: Sequence[str]) -> int:
         return 0
     from labkit.lessons.copy.open_course import open_lab
 
-    return open_lab(LabPaths.from_environment(), argv)
+    return open_lab(selection.paths, argv)
 
 
 def view(call: Call) -> None:

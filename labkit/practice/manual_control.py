@@ -12,6 +12,7 @@ from labkit.client.controller.manual import Hold, Moves, is_manual, switch_on
 from labkit.client.kube import KubeClient
 from labkit.client.kube_api import KubeApi
 from labkit.client.kubeconfig import KubeContext, read_context
+from labkit.client.selection import Selection
 from labkit.client.targets.selection import other_cluster
 from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
@@ -70,11 +71,13 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str) -> in
     return dispatch(replace(TABLE, program=prog), words, lab, surface, package=__package__)
 
 
-def run_in_terminal(argv: Sequence[str]) -> int:
+def run_in_terminal(argv: Sequence[str], selection: Selection) -> int:
     """Run `labkit control …`."""
     from labkit.commands.terminal import run_for_lab
 
-    return run_for_lab("control", lambda lab, surface: run(argv, lab, surface, "labkit control"))
+    return run_for_lab(
+        "control", lambda lab, surface: run(argv, lab, surface, "labkit control"), selection
+    )
 
 
 def switch_off(lab: Client, is_wanted: Callable[[], bool]) -> Hold:
@@ -131,7 +134,7 @@ def _moves(call: Call, api: KubeApi) -> Moves:
 
 def _manual_client(call: Call) -> KubeClient:
     """Return a client of a cluster whose controllers are off. Raises LabkitError."""
-    api = KubeClient(_context(call.client))
+    api = KubeClient(_context(call.client), selection=call.selection)
     if not is_manual(api):
         api.close()
         raise Conflict(

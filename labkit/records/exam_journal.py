@@ -25,15 +25,13 @@ command_recorders: list[Callable[..., None]] = []
 """What takes the facts about this process's command, while an exam or an exercise records it."""
 
 
-def marker_file(paths: LabPaths | None = None) -> Path:
+def marker_file(paths: LabPaths) -> Path:
     """Return the file that names the directory of the running exam."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     return paths.own.home / "supervised-exam"
 
 
-def running_exam(paths: LabPaths | None = None) -> Path | None:
+def running_exam(paths: LabPaths) -> Path | None:
     """Return the directory of the exam that this user has started and not finished."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     try:
         directory = Path(os.fsdecode(marker_file(paths).read_bytes()))
     except OSError:
@@ -41,9 +39,8 @@ def running_exam(paths: LabPaths | None = None) -> Path | None:
     return directory if os.path.exists(directory / JOURNAL) else None
 
 
-def refuse_during_exam(feature: str, paths: LabPaths | None = None) -> None:
+def refuse_during_exam(feature: str, paths: LabPaths) -> None:
     """Raise Conflict during a supervised exam."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     if running_exam(paths):
         raise Conflict(
             f"{feature} is not available during a supervised exam",
@@ -74,7 +71,7 @@ def read_entries(directory: Path) -> list[Any]:
     return read_json_lines(directory / JOURNAL)
 
 
-def note(kind: str, step: str | None, *, paths: LabPaths | None = None, **fields: Any) -> None:
+def note(kind: str, step: str | None, *, paths: LabPaths, **fields: Any) -> None:
     """Record a fact about this process's command, or else about a step of a running exam."""
     if command_recorders:
         command_recorders[-1](kind, **fields)
@@ -84,5 +81,5 @@ def note(kind: str, step: str | None, *, paths: LabPaths | None = None, **fields
 
 def note_input(data: bytes) -> None:
     """Record what a recorded command has read from its standard input."""
-    if data:
-        note("input", None, data=data)
+    if data and command_recorders:
+        command_recorders[-1]("input", data=data)

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from labkit.client.selection import Selection
 import os
 import pwd
 import shutil
@@ -38,7 +39,7 @@ profile. With your consent, the listed commands run with sudo.""",
 _WITHOUT_SUDO = "without sudo, send the output of `labkit setup --print` to an administrator"
 
 
-def main(argv: Sequence[str]) -> int:
+def main(argv: Sequence[str], selection: Selection) -> int:  # noqa: ARG001 - it needs no lab
     """Run `labkit setup`. Return 1 if the user declines. Raises LabkitError."""
     surface = TerminalSurface()
     line = parse_command_line("labkit setup", TABLE, argv, surface, {})

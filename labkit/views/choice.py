@@ -84,7 +84,7 @@ def choose_view(
     may_choose = is_ours or (name in _PATH_VIEWS and not args)
     if may_choose and _is_lab_selected(name, namespace, selection):
         client = lab()
-        with Facts(lab=client) as facts:
+        with Facts(selection, lab=client) as facts:
             choice = _Chooser(name, facts, client, namespace).choose(args)
         if choice is not None:
             return choice._replace(words=[*choice.words, *flags])

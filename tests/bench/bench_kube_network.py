@@ -28,6 +28,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from labkit.client.selection import Selection
 from labkit.host.network.namespaces import NamespaceWorker, open_namespace
 
 PAGE = (
@@ -317,7 +318,7 @@ def node_space(cluster: Cluster, name: str) -> int:
     from labkit.client import LabClient
 
     paths = LabPaths(Path(cluster.env["LABKIT_HOME"]), Path(cluster.env["LABKIT_RUN"]))
-    nodes = LabClient(f"unix://{paths.lab_socket}").json("GET", "/v1/nodes")
+    nodes = LabClient(Selection(paths)).json("GET", "/v1/nodes")
     return open_namespace(next(node["anchor_pid"] for node in nodes if node["name"] == name))
 
 

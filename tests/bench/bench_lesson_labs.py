@@ -42,7 +42,7 @@ def seconds(work: Callable[..., object], *arguments: object) -> float:
 
 
 def enter(own: LabPaths, number: int) -> LessonLab:
-    lab = lab_of(f"chapter:{number:02}", own.home.parent)
+    lab = lab_of(f"chapter:{number:02}", own.home.parent, LabPaths.from_environment())
     use(lab)
     return lab
 
@@ -100,7 +100,7 @@ def take_course(own: LabPaths, lessons: int, images: list[str]) -> None:
 
 
 def count_running() -> int:
-    return sum(lab.paths.pid_file.exists() for lab in all_labs())
+    return sum(lab.paths.pid_file.exists() for lab in all_labs(LabPaths.from_environment()))
 
 
 def resume_cluster(own: LabPaths, rounds: int) -> None:
@@ -124,7 +124,7 @@ def resume_cluster(own: LabPaths, rounds: int) -> None:
 def report_storage(own: LabPaths) -> None:
     images_mb = disk_mb(own.home / "image-cache", own.home / "catalog")
     print(
-        f"disk with {len(all_labs())} labs: images {images_mb:.0f} MB, "
+        f"disk with {len(all_labs(LabPaths.from_environment()))} labs: images {images_mb:.0f} MB, "
         f"plus {disk_mb(own.home) - images_mb:.0f} MB (target: 300 MB)"
     )
     # A second download would be a second file.

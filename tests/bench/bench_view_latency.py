@@ -18,6 +18,7 @@ import nbformat
 
 from labkit.base.lab.paths import LabPaths
 from labkit.client import LabClient
+from labkit.client.selection import Selection
 from tests.browser.conftest import Page, running_browser, running_lab
 
 CHAPTER = 'import labkit; labkit.learn("12.1")'
@@ -26,10 +27,11 @@ SETUP = """%swarm up --managers 1 --workers 1
 %lab kube start
 %kubectl create deployment shop --image busybox --replicas 0 -- sleep 1d
 from labkit.client import LabClient
+from labkit.client.selection import Selection
 from labkit.views import make_view
 
 def show(name):
-    notified, polling = make_view(name, LabClient()), make_view(name, LabClient())
+    notified, polling = (make_view(name, LabClient(Selection.from_environment())) for _ in range(2))
     polling._lab = None
     display(notified, polling)"""
 WATCH = """([first, text]) => {
@@ -109,7 +111,7 @@ def main():
 
         paths = LabPaths(lab.home, lab.run).lesson("chapter-12")
         lesson = dataclasses.replace(lab, home=paths.home, run=paths.run)
-        client = LabClient(f"unix://{paths.lab_socket}")
+        client = LabClient(Selection(paths))
         page.page.wait_for_timeout(IDLE_S * 1000)
         before = client.json("GET", "/v1/views/changes")
         page.page.wait_for_timeout(IDLE_S * 1000)

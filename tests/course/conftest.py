@@ -18,6 +18,7 @@ from labkit.base.errors import Conflict, LabkitError
 from labkit.base.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
 from labkit.base.lab.paths import LabPaths
 from labkit.client import Client, LabClient, ensure_daemon
+from labkit.client.selection import Selection
 from labkit.client.shutdown import remove_lab, take_down
 from labkit.records.labs.labs import all_labs
 from tests.support.kustomize import need_kustomize
@@ -74,8 +75,8 @@ def lab(private_lab: LabPaths) -> Iterator[LabPaths]:
 @contextmanager
 def clients(paths: LabPaths) -> Iterator[tuple[Client, LabClient]]:
     """Both APIs of a lab, closed at the end."""
-    docker = Client(f"unix://{paths.docker_socket}")
-    lab = LabClient(f"unix://{paths.lab_socket}")
+    docker = Client.of_lab(Selection(paths))
+    lab = LabClient(Selection(paths))
     try:
         yield docker, lab
     finally:

@@ -64,11 +64,17 @@ def test_the_records_of_0_10_open(tmp_path):
     run_release(RELEASES["0.10.0"], WRITE_RECORDS, tmp_path)
     [command] = read_history("history:07", LabPaths.from_environment()).commands.values()
     assert (command.argv, command.status, command.omissions) == (["docker", "stop", "web"], 0, [])
-    named = upgrade_incident_record(read_incident("volumes"), find_offer("volumes"))
+    named = upgrade_incident_record(
+        read_incident("volumes", LabPaths.from_environment()), find_offer("volumes")
+    )
     assert (named.variant_name, named.version) == ("volumes-owner", INCIDENT_VERSION)
-    save_incident(read_incident("tunnel"))  # as Check does, which must not skip the upgrade
+    save_incident(
+        read_incident("tunnel", LabPaths.from_environment()), LabPaths.from_environment()
+    )  # as Check does, which must not skip the upgrade
     offer = find_offer("tunnel")
-    assert upgrade_incident_record(read_incident("tunnel"), offer).variant == offer.selected(1)
+    assert upgrade_incident_record(
+        read_incident("tunnel", LabPaths.from_environment()), offer
+    ).variant == offer.selected(1)
 
 
 def test_a_copy_goes_back_and_forth_but_is_not_taken_from_a_later_labkit(tmp_path):
@@ -89,9 +95,12 @@ def test_a_copy_goes_back_and_forth_but_is_not_taken_from_a_later_labkit(tmp_pat
 async def test_a_later_record_is_not_taken_for_a_damaged_one(paths, later):
     for path in ("incidents/volumes.json", "nodes.json", record_path(paths, "shop")):
         write(paths.home / path, later)
-    record.add(record.OwnershipEntry.event("history:07", "7c1f", "command", later))
+    record.add(
+        record.OwnershipEntry.event("history:07", "7c1f", "command", later),
+        paths=LabPaths.from_environment(),
+    )
     for read in (
-        lambda: read_incident("volumes"),
+        lambda: read_incident("volumes", LabPaths.from_environment()),
         lambda: read_records(paths),
         lambda: read_history("history:07", LabPaths.from_environment()),
         lambda: upgrade_passes({"01/box": later}, SimpleNamespace(), {}, paths.home),

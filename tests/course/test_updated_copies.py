@@ -13,6 +13,7 @@ from nbclient import NotebookClient
 
 from labkit.base.lab.paths import LabPaths
 from labkit.client import ownership
+from labkit.client.selection import Selection
 from labkit.grading.handin.hint_counts import hint_counts
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.outline.lesson import learners_form, read_lesson
@@ -301,8 +302,11 @@ def test_a_home_and_a_copy_from_before_the_trash_open_whole(tmp_path, monkeypatc
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
     folder = copy_course(tmp_path / "course").folder
     assert (folder / "start.earlier.md").read_text().endswith("my note")
-    assert [entry.kind for entry in ownership.remove("chapter:05").removed] == ["directory"]
-    assert ownership.entries("chapter:05") == []
+    assert [
+        entry.kind
+        for entry in ownership.remove("chapter:05", selection=Selection.from_environment()).removed
+    ] == ["directory"]
+    assert ownership.entries("chapter:05", LabPaths.from_environment()) == []
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "another-laptop"))
     monkeypatch.chdir(folder)
     restore_all()

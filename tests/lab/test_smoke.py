@@ -18,6 +18,7 @@ from pathlib import Path
 import pytest
 
 from labkit.client import Client
+from labkit.client.selection import Selection
 from labkit.commands.docker_cli import main as docker_main
 from labkit.commands.surface import BufferSurface
 from tests.lab.commands.compose.compose_kit import Composer, lab_environment
@@ -34,7 +35,7 @@ Docker = Callable[..., str]
 def run_docker(lab: Lab, *args: str, node: str = "", status: int = 0) -> str:
     """Run our docker client, assert its exit status, and return stdout or, on failure, stderr."""
     socket = lab.paths.run / "nodes" / node / "docker.sock" if node else lab.paths.docker_socket
-    client = Client(f"unix://{socket}")
+    client = Client(Selection.from_environment(), f"unix://{socket}")
     surface = BufferSurface(stdin=io.BytesIO())
     try:
         with lab_environment(lab):

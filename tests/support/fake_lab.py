@@ -31,6 +31,7 @@ from labkit.client import Client, LabClient
 from labkit.client.dialed_connection import DialedConnection
 from labkit.client.kube import KubeClient
 from labkit.client.kubeconfig import KubeContext
+from labkit.client.selection import Selection
 from labkit.lessons.checks.state.bounded_http import BoundedHttpClient
 
 
@@ -138,19 +139,21 @@ class FakeLab:
 
     def client(self, address: str = "unix:///fake/docker.sock") -> Client:
         """Return a client of the Docker Engine API. It never dials `address`."""
-        client = Client(address)
+        client = Client(Selection.from_environment(), address)
         client._connections.new = self._new_connection
         return client
 
     def lab_client(self) -> LabClient:
         """Return a client of labkit's own API."""
-        client = LabClient("unix:///fake/labkit.sock")
+        client = LabClient(Selection.from_environment(), "unix:///fake/labkit.sock")
         client._connections.new = self._new_connection
         return client
 
     def kube_client(self, namespace: str = "default") -> KubeClient:
         """Return a client of the Kubernetes API."""
-        client = KubeClient(KubeContext("http://fake.test", namespace))
+        client = KubeClient(
+            KubeContext("http://fake.test", namespace), selection=Selection.from_environment()
+        )
         client._new_connection = self._new_connection
         return client
 

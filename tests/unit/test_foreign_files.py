@@ -10,6 +10,7 @@ import pytest
 from labkit.base.errors import Conflict
 from labkit.base.lab.lab_files import CLAIM
 from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.commands.lab.reset import reset_labs
 from labkit.instructor.authoring.course.cli import main
 from labkit.instructor.authoring.exercise.release import release_exercise
@@ -47,7 +48,7 @@ def put(path, text=""):
 
 def author(line):
     with chdir("cs"):
-        main(line.split())
+        main(line.split(), selection=Selection.from_environment())
 
 
 @pytest.fixture(autouse=True)
@@ -60,7 +61,7 @@ def lab(short_tmp, monkeypatch):
 
 @pytest.fixture
 def course():
-    main(["new", "cs"])
+    main(["new", "cs"], selection=Selection.from_environment())
     author("add chapter 30-a")
     author("add exercise 30-a")
     publish([], "")
@@ -75,14 +76,14 @@ def publish(names, text):
 
 
 def update():
-    main(["copy", "copy", "--from", "published", "--trust"])
+    main(["copy", "copy", "--from", "published", "--trust"], selection=Selection.from_environment())
 
 
 def grade(score):
     directory = GradeDirectory(Path("out"))
     save(directory, result(student="ann", score=score))
     Publisher(directory).publish()
-    assert gradebook_cli.main(["gradescope", "out"]) == 0
+    assert gradebook_cli.main(["gradescope", "out"], Selection.from_environment()) == 0
 
 
 def lose_records():

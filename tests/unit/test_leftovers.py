@@ -10,7 +10,7 @@ import pytest
 
 from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import Forbidden
-from labkit.client.endpoint import read_contexts
+from labkit.client.selection import Selection
 from labkit.commands.docker.context.real_client import write_lab_config
 from labkit.commands.docker.image.manage import pull_image
 from labkit.commands.surface import BufferSurface
@@ -49,7 +49,9 @@ def test_a_broken_helper_matters_only_where_the_registry_wants_a_login(config, h
 
 
 def test_dockers_own_client_does_not_inherit_a_missing_helper(config):
-    assert json.loads((write_lab_config() / "config.json").read_text()) == {"psFormat": "table"}
+    assert json.loads(
+        (write_lab_config(Selection.from_environment()) / "config.json").read_text()
+    ) == {"psFormat": "table"}
     assert "desktop.exe" in config.read_text()
 
 
@@ -79,7 +81,7 @@ def test_settings_that_only_root_can_read_are_passed_over(tmp_path, monkeypatch)
     with without_root():
         files = dict(apt_packages.DebianPackage("server", "1", Path("/")).files())
         context = context_for("room.test", [Path("closed/certs.d")], verify=False)
-        assert read_contexts() == {}
+        assert Selection.from_environment().engine.read_contexts() == {}
     Path("closed").rmdir()
     assert list(files) == ["server.list"]
     assert context is False

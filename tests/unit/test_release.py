@@ -16,6 +16,7 @@ from labkit.base.errors import Unsupported
 from labkit.base.lab.paths import LabPaths
 from labkit.base.source_identity import lab_identity
 from labkit.client import Client, ensure_daemon
+from labkit.client.selection import Selection
 
 pytestmark = pytest.mark.long
 
@@ -54,10 +55,13 @@ def test_on_macos_the_default_engine_is_docker_desktop(
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setattr(sys, "platform", "darwin")
-    assert Client.from_environment().address == "unix:///var/run/docker.sock"
+    assert Client.selected(Selection.from_environment()).address == "unix:///var/run/docker.sock"
     (tmp_path / ".docker/run").mkdir(parents=True)
     (tmp_path / ".docker/run/docker.sock").touch()
-    assert Client.from_environment().address == f"unix://{tmp_path}/.docker/run/docker.sock"
+    assert (
+        Client.selected(Selection.from_environment()).address
+        == f"unix://{tmp_path}/.docker/run/docker.sock"
+    )
     with pytest.raises(Unsupported, match="needs Linux"):
         ensure_daemon(lab_paths)
 

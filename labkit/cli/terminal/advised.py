@@ -115,13 +115,12 @@ def run_docker(argv: Sequence[str], client: Client, cwd: Path) -> int:
     return code
 
 
-def run_kubectl(argv: Sequence[str], selection: Selection | None = None) -> int:
+def run_kubectl(argv: Sequence[str], selection: Selection) -> int:
     """Run `kubectl ARGV` on the standard streams, with a cell's advice if they are a terminal."""
     from labkit.commands.kubectl import main
 
-    selection = selection or Selection.from_environment()  # AMBIENT
     resume_lesson(selection.paths)
-    start_lessons_cluster(["kubectl", *argv])
+    start_lessons_cluster(["kubectl", *argv], selection)
     surface = _RecordingSurface(argv, selection)
     code = main(argv, surface=surface, cwd=Path.cwd(), selection=selection)
     advice = None
@@ -131,7 +130,7 @@ def run_kubectl(argv: Sequence[str], selection: Selection | None = None) -> int:
     return code
 
 
-def run_real_kubectl(program: str, line: CommandLine, selection: Selection | None = None) -> int:
+def run_real_kubectl(program: str, line: CommandLine, selection: Selection) -> int:
     """Run an installed kubectl in a terminal, and then give the advice of labkit's own.
 
     Only its errors pass through this process. A successful query is repeated to find its hints.
@@ -139,7 +138,6 @@ def run_real_kubectl(program: str, line: CommandLine, selection: Selection | Non
     from labkit.commands.kubectl.suggestions import hint_for_error
     from labkit.lessons.recording.capture import run_program
 
-    selection = selection or Selection.from_environment()  # AMBIENT
     argv = line.argv[1:]
     surface = _RecordingSurface(argv, selection)
     code = run_program([program, *argv], reads_input=line.reads_input, on_error=surface.err_bytes)

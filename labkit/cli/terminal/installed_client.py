@@ -70,10 +70,9 @@ def run_client(program: str, argv: Sequence[str], selection: Selection) -> int:
     # Advice is for a person who works with the lab's cluster.
     is_read = os.isatty(1) and os.isatty(2) and not is_session
     if argv[0] == "kubectl" and is_read and line.is_valid and line.is_for_lab(selection):
-        return run_real_kubectl(program, line)
-    environment = (
-        selection.environment()
-    )  # a cell may have selected another node since `labkit env`
+        return run_real_kubectl(program, line, selection)
+    # A cell may have selected another node since `labkit env`.
+    environment = selection.environment()
     if not command_recorders:
         signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # Python ignores it, and exec keeps that
         os.execve(program, [program, *argv[1:]], environment)

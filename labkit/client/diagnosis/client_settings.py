@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Mapping
 
+from labkit.base.variables import ENVIRONMENT
 from labkit.client.diagnosis.docker_facts import Container, Engines
 from labkit.client.diagnosis.model import Diagnosis, listed
 
@@ -41,7 +41,7 @@ def check_container_settings(result: Diagnosis, engines: Engines, source: Contai
 def check_shell_settings(result: Diagnosis, engines: Engines) -> None:
     """Add the proxy of this process, which curl uses even for localhost, unlike a browser."""
     host = result.destination.host
-    if _has_outside_proxy(result, engines, os.environ) and not _is_exempt(host, os.environ):
+    if _has_outside_proxy(result, engines, ENVIRONMENT) and not _is_exempt(host, ENVIRONMENT):
         finding = f"http_proxy is set, so curl asks that proxy for {host}: add {host} to no_proxy"
         result.unknown("proxy", finding, "printenv http_proxy no_proxy")
 

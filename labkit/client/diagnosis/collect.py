@@ -63,11 +63,10 @@ class Facts:
 
     def __init__(
         self,
-        selection: Selection | None = None,  # AMBIENT
+        selection: Selection,
         engine: Client | None = None,
         lab: LabClient | None = None,
     ) -> None:
-        selection = selection or Selection.from_environment()  # AMBIENT
         self.selection, self.help = selection, selection.help
         self._clients = contextlib.ExitStack()
         self.engine = engine or self._owned(Client.selected(selection))

@@ -47,7 +47,7 @@ def diagnose(
     *,
     namespace: str = "",
     attempt: bool = True,
-    selection: Selection | None = None,  # AMBIENT
+    selection: Selection,
 ) -> Diagnosis:
     """Diagnose a connection on the selected engine or cluster. Raises LabkitError."""
     with Facts(selection) as facts:
@@ -79,7 +79,7 @@ def failure_of(
     destination: str | Destination,
     namespace: str = "",
     *,
-    selection: Selection | None = None,  # AMBIENT
+    selection: Selection,
 ) -> Hop | None:
     """Return the first failing hop, if one is known and may be shown. Nothing is sent."""
     with contextlib.suppress(LabkitError, OSError), Facts(selection) as facts:
@@ -90,7 +90,7 @@ def failure_of(
 def failure_at_port(
     container: str,
     port: int,
-    selection: Selection | None = None,  # AMBIENT
+    selection: Selection,
 ) -> Hop | None:
     """Return why a container does not answer its own host at a port, as `failure_of` does."""
     with contextlib.suppress(LabkitError, OSError), Facts(selection) as facts:

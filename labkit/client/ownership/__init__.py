@@ -1,8 +1,8 @@
 """The ownership rule: labkit's own cleanup removes only what it recorded as its own.
 
-An *owner* is a chapter, an exercise or a drill, such as `chapter:08`. While a process acts for one,
-its clients record each object that they create, so that a step can be undone. Outside a lesson's
-lab, they also refuse to change an object that no record gives to the course.
+An *owner* is a chapter, an exercise or a drill, such as `chapter:08`. The clients of a `Selection`
+that acts for one record each object that they create, so that a step can be undone. Outside a
+lesson's lab, they also refuse to change an object that no record gives to the course.
 See docs/other-engines.md.
 """
 
@@ -11,21 +11,15 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
-from labkit.client.ownership.actor import Actor, act_for, acting_for, current
-
 if TYPE_CHECKING:
     from labkit.client.ownership.names import conflicts
     from labkit.client.ownership.record import OwnershipEntry, entries
     from labkit.client.ownership.removal import Removal, fingerprint, remove
 
 __all__ = [
-    "Actor",
     "OwnershipEntry",
     "Removal",
-    "act_for",
-    "acting_for",
     "conflicts",
-    "current",
     "entries",
     "fingerprint",
     "remove",
@@ -43,7 +37,7 @@ _MODULES = {
 if not TYPE_CHECKING:
 
     def __getattr__(name: str) -> Any:
-        """Import the rest on first use, because every request asks who is acting."""
+        """Import these on first use, because every client imports `history`."""
         if name not in _MODULES:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         return getattr(import_module(f"{__name__}.{_MODULES[name]}"), name)

@@ -35,12 +35,11 @@ def _not_saved(reason: object) -> Conflict:
 
 
 @contextmanager
-def saving(owner: str, paths: LabPaths | None = None, **objects: Any) -> Iterator[None]:
+def saving(owner: str, paths: LabPaths, **objects: Any) -> Iterator[None]:
     """Save the data of the lab's objects that the block deletes, as POST /v1/trash names them.
 
     Raises Conflict, and does not run the block, if it cannot be saved.
     """
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     items = []
     if uses_trash(owner) and any(objects.values()):
         try:
@@ -120,11 +119,10 @@ def _download_volume(owner: str, engine: Engine, name: str) -> None:
         engine.send("DELETE", container, v=True)
 
 
-def saving_cluster(owner: str, paths: LabPaths | None = None) -> AbstractContextManager[None]:
+def saving_cluster(owner: str, paths: LabPaths) -> AbstractContextManager[None]:
     """Save the claims and nodes of the lab's cluster, which the block deletes."""
     from labkit.client.ownership.kube_objects import lab_cluster
 
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     claims = {}
     if cluster := lab_cluster(paths):
         with closing(cluster.client), suppress(LabkitError):  # only the items' titles need this

@@ -44,9 +44,8 @@ def _exists(directory: OwnershipEntry) -> bool:
         return False
 
 
-def directories(owner: str, paths: LabPaths | None = None) -> list[OwnershipEntry]:
+def directories(owner: str, paths: LabPaths) -> list[OwnershipEntry]:
     """Return the owner's work directories."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     return [e for e in record.entries(owner, paths) if e.kind == "directory" and _exists(e)]
 
 
@@ -60,9 +59,8 @@ def is_in_workdir(path: Path) -> bool:
     return any(os.path.exists(directory / _MARKER) for directory in (path, *path.parents))
 
 
-def follow_move(owner: str, parent: Path, paths: LabPaths | None = None) -> None:
+def follow_move(owner: str, parent: Path, paths: LabPaths) -> None:
     """Record the new path of a work directory that has moved to `parent` with its course copy."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     for entry in record.entries(owner, paths):
         if entry.kind == "directory" and not _exists(entry):
             moved = entry._replace(name=str(parent / Path(entry.name).name))
@@ -78,9 +76,8 @@ def outside_work_directories() -> Path:
     return inside[-1].parent if inside else current
 
 
-def create_directory(owner: str, parent: Path, name: str, paths: LabPaths | None = None) -> Path:
+def create_directory(owner: str, parent: Path, name: str, paths: LabPaths) -> Path:
     """Return the owner's directory in `parent`, creating it under a free name the first time."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     for directory in directories(owner, paths):
         if Path(directory.name).parent == parent:
             return Path(directory.name)
@@ -118,9 +115,8 @@ def _begin(directory: OwnershipEntry, paths: LabPaths) -> Snapshot:
     return snapshot
 
 
-def watch(owner: str, paths: LabPaths | None = None) -> None:
+def watch(owner: str, paths: LabPaths) -> None:
     """Back up the owner's work directories, as a step begins. Raises SystemFailure."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     snapshots = {
         directory.name: _begin(directory, paths) for directory in directories(owner, paths)
     }
@@ -140,9 +136,8 @@ def record_written(*, keep_watching: bool = False) -> None:
     notice.flush()
 
 
-def changed_files(owner: str, paths: LabPaths | None = None) -> list[dict[str, str]]:
+def changed_files(owner: str, paths: LabPaths) -> list[dict[str, str]]:
     """Return the stamps of the files that were changed or deleted since the owner's last step."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     return [_snapshot(directory, paths).changes() for directory in directories(owner, paths)]
 
 
@@ -151,13 +146,12 @@ def clear_directory(
     *,
     remove: bool,
     keep: Collection[Path] = (),
-    paths: LabPaths | None = None,
+    paths: LabPaths,
 ) -> None:
     """Move a work directory's files to the trash, except `keep` and the directories around them.
 
     Raises SystemFailure if others stay in place.
     """
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     path, snapshot = Path(directory.name), _snapshot(directory, paths)
     try:
         snapshot.end()

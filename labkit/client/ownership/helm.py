@@ -17,7 +17,7 @@ from labkit.base.kubeapi.programs import find_program
 from labkit.client.kube_api import KubeApi
 from labkit.client.kubeconfig import read_context
 from labkit.client.ownership import record
-from labkit.client.ownership.actor import Actor
+from labkit.client.actor import Actor
 from labkit.client.ownership.kube_guard import KubeGuard
 from labkit.client.ownership.kube_objects import Object
 from labkit.client.selection import Selection

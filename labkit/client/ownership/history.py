@@ -16,7 +16,6 @@ from typing import Any
 
 from labkit.base.errors import SystemFailure
 from labkit.base.lab.paths import LabPaths
-from labkit.client.actor import RUN_VARIABLE as RUN_VARIABLE  # AMBIENT
 from labkit.client.ownership.upgrade import upgrade_marker
 from labkit.client.selection import Selection
 
@@ -38,17 +37,15 @@ def _marker(paths: LabPaths) -> Path:
 
 
 def open_exercise(
-    exercise: str, directory: Path = Path(), *, paths: LabPaths | None = None
+    exercise: str, directory: Path = Path(), *, paths: LabPaths
 ) -> None:
     """Attribute commands outside any cell to `exercise`: in a shared lab, for the next hours."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     with suppress(OSError):
         _marker(paths).write_bytes(os.fsencode(f"{owner_of(exercise)}\n{directory.resolve()}"))
 
 
-def opened_exercise(paths: LabPaths | None = None) -> tuple[str, Path]:
+def opened_exercise(paths: LabPaths) -> tuple[str, Path]:
     """Return the owner of the open exercise's history, or "", and the exercise's directory."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     text = ""
     with suppress(OSError):
         if paths != paths.own or time.time() - _marker(paths).stat().st_mtime < _OPEN_S:
@@ -116,9 +113,8 @@ def note_kube_request(
     _note(run, method, path, name or "", selection.paths, is_interactive=bool(query.get("tty")))
 
 
-def current_run(selection: Selection | None = None) -> tuple[str, str] | None:
+def current_run(selection: Selection) -> tuple[str, str] | None:
     """Return the owner and the cell's run, which is "" outside a cell, or None."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     if selection.cell_run:
         owner, _, run = selection.cell_run.rpartition("/")
         return owner, run

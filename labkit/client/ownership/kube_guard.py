@@ -11,7 +11,7 @@ from typing import Any
 from labkit.base.errors import CommandError
 from labkit.client.kube_api import KubeApi
 from labkit.client.ownership import data, record
-from labkit.client.ownership.actor import Actor
+from labkit.client.actor import Actor
 from labkit.client.ownership.guard import Guard, interrupt_deferred
 from labkit.client.ownership.kube_objects import (
     LAB,

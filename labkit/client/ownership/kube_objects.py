@@ -47,18 +47,16 @@ def is_system(value: Object) -> bool:
     return managers <= {"kube-apiserver", "kube-controller-manager"}
 
 
-def lab_cluster(paths: LabPaths | None = None) -> Cluster | None:
+def lab_cluster(paths: LabPaths) -> Cluster | None:
     """Return the lab's cluster with the administrator's credentials, or None if it is down."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     try:
         return Cluster(KubeApi(read_context(Selection(paths), config=str(paths.kubeconfig))))
     except CommandError:
         return None
 
 
-def place_of(client: KubeApi, paths: LabPaths | None = None) -> str:
+def place_of(client: KubeApi, paths: LabPaths) -> str:
     """Return the place by which the record knows a client's cluster."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     lab = lab_cluster(paths)
     server = client.context.server
     return LAB if lab is not None and lab.client.context.server == server else server

@@ -22,13 +22,12 @@ _OWN_FINALIZERS = ("kubernetes.io/", "foregroundDeletion", "orphan", "batch.kube
 
 
 def remove_objects(
-    cluster: Cluster, chosen: list[OwnershipEntry], paths: LabPaths | None = None
+    cluster: Cluster, chosen: list[OwnershipEntry], paths: LabPaths
 ) -> tuple[list[OwnershipEntry], list[tuple[OwnershipEntry, str]]]:
     """Delete the objects and wait until they are gone.
 
     Returns those that were removed, and those that were kept with the reason.
     """
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     removed, kept = [], []
     values = {}
     whole = {entry.id for entry in chosen if entry.detail.get("with_contents")}

@@ -25,9 +25,8 @@ _RECOVERY_TIMEOUT_S = 45.0
 """The time for an election after nodes were started. Docker's takes up to 20 s a round."""
 
 
-def node_engine(node: str, paths: LabPaths | None = None) -> Engine:
+def node_engine(node: str, paths: LabPaths) -> Engine:
     """Return the engine of a node of the lab. The lab host is `default`."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     socket = (
         paths.docker_socket if node == "default" else paths.run / "nodes" / node / "docker.sock"
     )
@@ -75,8 +74,7 @@ def _unlisted(command: str) -> str:
 class Lab:
     """The lab's API without the ownership rule, for the code that applies the rule."""
 
-    def __init__(self, paths: LabPaths | None = None) -> None:
-        paths = paths or LabPaths.from_environment()  # AMBIENT
+    def __init__(self, paths: LabPaths) -> None:
         self.paths = paths
 
     def send(self, method: str, path: str, body: Any = None) -> Any:

@@ -50,14 +50,13 @@ _REMOVALS = {
 
 
 def conflicts(
-    owner: str, names: Mapping[str, Any], selection: Selection | None = None
+    owner: str, names: Mapping[str, Any], selection: Selection
 ) -> dict[str, str | None]:
     """Return the objects that hold one of `names` and are not `owner`'s.
 
     Each comes with the chapter or exercise that left it, or None if it is the learner's. `names`
     has the format of a chapter's `names` metadata. Raises InvalidParameter for an unknown kind.
     """
-    selection = selection or Selection.from_environment()  # AMBIENT
     for kind in names.keys() - _KINDS:
         raise InvalidParameter(f"unknown kind of name: {kind}", hint=f"one of: {', '.join(_KINDS)}")
     finish_creations()
@@ -80,9 +79,8 @@ def conflicts(
     return holders
 
 
-def removal_commands(subjects: Collection[str], selection: Selection | None = None) -> list[str]:
+def removal_commands(subjects: Collection[str], selection: Selection) -> list[str]:
     """Return the magics with which the learner can remove the objects that `conflicts` returned."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     operands: dict[str, list[str]] = {}
     for subject in subjects:
         kind, _, name = subject.partition(" ")

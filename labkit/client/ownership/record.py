@@ -76,9 +76,8 @@ def _append(path: Path, text: str) -> None:
         raise
 
 
-def add(*added: OwnershipEntry, paths: LabPaths | None = None) -> None:
+def add(*added: OwnershipEntry, paths: LabPaths) -> None:
     """Record objects of one owner. Raises SystemFailure if the record cannot be written."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     if not added:
         return
     path = _file(added[0].owner, paths)
@@ -92,9 +91,8 @@ def add(*added: OwnershipEntry, paths: LabPaths | None = None) -> None:
         ) from error
 
 
-def entries(owner: str, paths: LabPaths | None = None) -> list[OwnershipEntry]:
+def entries(owner: str, paths: LabPaths) -> list[OwnershipEntry]:
     """Return what `owner` has recorded in a lab, oldest first."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     return _read(_file(owner, paths), owner)
 
 
@@ -119,9 +117,8 @@ def _read(path: Path, owner: str) -> list[OwnershipEntry]:
     return recorded
 
 
-def damage(owner: str, paths: LabPaths | None = None) -> str:
+def damage(owner: str, paths: LabPaths) -> str:
     """Return a sentence if the owner's record is empty or has an unreadable line, or else ""."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     path = _file(owner, paths)
     with suppress(OSError), _locked(paths):
         lines = [line for line in path.read_bytes().split(b"\n") if line]
@@ -130,27 +127,24 @@ def damage(owner: str, paths: LabPaths | None = None) -> str:
     return ""
 
 
-def owners(paths: LabPaths | None = None) -> list[str]:
+def owners(paths: LabPaths) -> list[str]:
     """Return the owners that have a record."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     return sorted(unquote(path.stem) for path in _directory(paths).glob(f"*{_SUFFIX}"))
 
 
-def course_entries(owner: str, paths: LabPaths | None = None) -> list[OwnershipEntry]:
+def course_entries(owner: str, paths: LabPaths) -> list[OwnershipEntry]:
     """Return what `owner` may change: the objects of chapters, and of owners of its own kind.
 
     A chapter may not change an exercise's or a drill's objects, which hold the learner's answers.
     """
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     permitted = [
         name for name in owners(paths) if name.startswith(("chapter:", owner.split(":")[0]))
     ]
     return [entry for name in permitted for entry in entries(name, paths)]
 
 
-def forget(owner: str, gone: Collection[OwnershipEntry], paths: LabPaths | None = None) -> None:
+def forget(owner: str, gone: Collection[OwnershipEntry], paths: LabPaths) -> None:
     """Drop entries whose objects are gone. On a full disk they stay, which does no harm."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     path, lines = _file(owner, paths), set(map(_line, gone))
     if not lines:
         return

@@ -167,9 +167,8 @@ def _inspect_on(engine: Engine, entry: OwnershipEntry) -> Mapping[str, Any]:
     return details if details and identity(kind, details) == entry.id else {}
 
 
-def existing(owner: str, selection: Selection | None = None) -> list[OwnershipEntry]:
+def existing(owner: str, selection: Selection) -> list[OwnershipEntry]:
     """Return the owner's named objects that exist and can be reached."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     recorded = [
         e for e in record.entries(owner, selection.paths) if e.kind not in ("file", "image")
     ]
@@ -183,10 +182,9 @@ def existing(owner: str, selection: Selection | None = None) -> list[OwnershipEn
 
 
 def missing(
-    recorded: list[OwnershipEntry], selection: Selection | None = None
+    recorded: list[OwnershipEntry], selection: Selection
 ) -> list[OwnershipEntry]:
     """Return the entries whose objects are gone, and were not replaced by one of the same name."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     gone = []
     with closing(_Targets(recorded, selection)) as targets:
         for entry in recorded:
@@ -196,9 +194,8 @@ def missing(
     return gone
 
 
-def fingerprint(owner: str, selection: Selection | None = None) -> str:
+def fingerprint(owner: str, selection: Selection) -> str:
     """Return a value that changes when one of the owner's objects is changed or removed."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     recorded, states = record.entries(owner, selection.paths), []
     with closing(_Targets(recorded, selection)) as targets:
         for entry in recorded:
@@ -228,7 +225,7 @@ def remove(
     restoring: bool = False,
     only: Callable[[OwnershipEntry], bool] | None = None,
     also: Sequence[OwnershipEntry] = (),
-    selection: Selection | None = None,
+    selection: Selection,
 ) -> Removal:
     """Remove what `owner`, or one of its steps, has recorded and `only` selects, and `also`.
 
@@ -237,7 +234,6 @@ def remove(
     With `restoring`, the work directory is only emptied, and the cluster is kept if the owner has
     changed neither its nodes nor its system objects.
     """
-    selection = selection or Selection.from_environment()  # AMBIENT
     finish_creations()
     damage = record.damage(owner, selection.paths)
     warnings = [damage] if damage else []

@@ -8,9 +8,8 @@ from labkit.base.lab.paths import LabPaths
 from labkit.records.labs.labs import lab_at
 
 
-def upgrade_marker(text: str, paths: LabPaths | None = None) -> str:
+def upgrade_marker(text: str, paths: LabPaths) -> str:
     """Return the file's text as `OWNER\\nDIRECTORY`, or "". 0.6.0 wrote only the owner."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     if not text or "\n" in text:
         return text
     lab = lab_at(paths)

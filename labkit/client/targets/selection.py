@@ -71,29 +71,26 @@ class ClusterTarget:
         )
 
 
-def selected_engine(selection: Selection | None = None) -> EngineTarget:
+def selected_engine(selection: Selection) -> EngineTarget:
     """Return the selected engine without connecting to it. Raises LabkitError for bad settings."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     client = Client.selected(selection)
     return EngineTarget(client, client.lab_node)
 
 
 def require_lab_engine(
-    operation: str, needs: str = "the lab's kernel", *, selection: Selection | None = None
+    operation: str, needs: str = "the lab's kernel", *, selection: Selection
 ) -> None:
     """Raise NeedsLab if the selected engine is neither the lab's own nor one of its nodes."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     engine = selected_engine(selection)
     if not engine.node:
         raise engine.refusal(operation, needs)
 
 
-def selected_cluster(selection: Selection | None = None) -> ClusterTarget | None:
+def selected_cluster(selection: Selection) -> ClusterTarget | None:
     """Return the selected cluster, or None if nothing is selected and the lab has no cluster.
 
     Raises CommandError for an invalid kubeconfig.
     """
-    selection = selection or Selection.from_environment()  # AMBIENT
     from labkit.client.kube import KubeClient
     from labkit.client.kubeconfig import config_files, read_context
 
@@ -106,22 +103,19 @@ def selected_cluster(selection: Selection | None = None) -> ClusterTarget | None
     )
 
 
-def other_cluster(selection: Selection | None = None) -> ClusterTarget | None:
+def other_cluster(selection: Selection) -> ClusterTarget | None:
     """Return the selected cluster, unless it is the lab's. Raises CommandError."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     cluster = selected_cluster(selection)
     return None if cluster is None or cluster.is_lab else cluster
 
 
-def is_lab_selected(selection: Selection | None = None) -> bool:
+def is_lab_selected(selection: Selection) -> bool:
     """Return whether both the selected engine and the selected cluster are the lab's."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     return bool(selected_engine(selection).node) and other_cluster(selection) is None
 
 
-def current_namespace(selection: Selection | None = None) -> str:
+def current_namespace(selection: Selection) -> str:
     """Return the namespace that kubectl would use without `-n`. Raises CommandError."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     cluster = selected_cluster(selection)
     return cluster.client.context.namespace if cluster else "default"
 

@@ -53,13 +53,12 @@ def view_source(
     name: str,
     words: Sequence[str],
     lab: Callable[[], LabClient],
-    selection: Selection | None = None,
+    selection: Selection,
 ) -> ViewSource:
     """Return the source of the view `name`. `lab` is called only if that is the lab.
 
     Raises NeedsLab if the selected engine or cluster cannot supply the view.
     """
-    selection = selection or Selection.from_environment()  # AMBIENT
     args = list(words)
     operands = [word for word in args if word not in _DISPLAY_FLAGS]
     if name in _CLUSTER_VIEWS or name in _LAB_CLUSTER_VIEWS or (name == "compose" and "-n" in args):
@@ -118,7 +117,7 @@ def load_source(
     lab: Callable[[], LabClient],
     *,
     is_sending: bool = False,
-    selection: Selection | None = None,
+    selection: Selection,
 ) -> ViewSource:
     """Return the source of load runs for `service/NAME`, `deployment/NAME`, a name or "".
 
@@ -126,7 +125,6 @@ def load_source(
     Without a kind, another engine takes precedence over another cluster, and both over the lab.
     With `is_sending`, another cluster needs the kind, so that no load reaches it by accident.
     """
-    selection = selection or Selection.from_environment()  # AMBIENT
     kind = service.rpartition("/")[0]
     engine = selected_engine(selection)
     target: EngineTarget | ClusterTarget | None = None

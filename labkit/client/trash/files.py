@@ -23,17 +23,15 @@ _SNAPSHOT_AGE_S = 90 * 86400
 class FileTrash(TrashDirectory):
     """The trashed files of a course copy, or with None those of notebooks outside any copy."""
 
-    def __init__(self, copy: Path | None, paths: LabPaths | None = None) -> None:
-        paths = paths or LabPaths.from_environment()  # AMBIENT
+    def __init__(self, copy: Path | None, paths: LabPaths) -> None:
         parent = copy / STATE if copy else paths.own.home
         super().__init__(parent / "trash", remove_tree, notice.add_dropped)
         self._copy = copy
         self.snapshots = self.path / "snapshots"
 
     @classmethod
-    def of(cls, directory: Path, paths: LabPaths | None = None) -> FileTrash:
+    def of(cls, directory: Path, paths: LabPaths) -> FileTrash:
         """Return the trash that takes the files of `directory`."""
-        paths = paths or LabPaths.from_environment()  # AMBIENT
         return cls(copy_around(directory), paths)
 
     def prepare(self) -> None:

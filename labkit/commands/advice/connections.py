@@ -26,7 +26,7 @@ def explain_pod_connection(
     namespace: str,
     command: str,
     output: str,
-    selection: Selection | None = None,  # AMBIENT
+    selection: Selection,
 ) -> str | None:
     """Return why the Pod `KIND/NAME` could not connect, or None. Raises LabkitError."""
     with Facts(selection) as facts:
@@ -41,7 +41,7 @@ def explain_removed_pod(
     metadata: Json,
     command: str,
     output: str,
-    selection: Selection | None = None,  # AMBIENT
+    selection: Selection,
 ) -> str | None:
     """Return why a Pod that `kubectl run --rm` has removed could not connect, or None."""
     with Facts(selection) as facts:

@@ -22,9 +22,8 @@ _ABOUT_THE_LINE = re.compile(
 def advise_unasked(
     text: str,
     names: Callable[[str], Iterable[str]],
-    policy: HelpPolicy | None = None,  # AMBIENT
+    policy: HelpPolicy,
 ) -> str | None:
     """Return `advise` for a failed command. During an incident, it is only about typing."""
-    policy = policy or Selection.from_environment().help  # AMBIENT
     is_allowed = policy.allows(Help.GENERAL if _ABOUT_THE_LINE.search(text) else Help.DIAGNOSIS)
     return advise(text, names) if is_allowed else None

@@ -82,7 +82,3 @@ def _with_tls(
         cert_file=files.get("tlscert"),
         key_file=files.get("tlskey"),
     )
-
-
-def config_override(*_: object) -> contextlib.nullcontext[None]:  # AMBIENT
-    return contextlib.nullcontext()

@@ -85,7 +85,7 @@ def logged_error(
     log: str,
     logs: str,
     traffic: Sequence[Traffic],
-    subject: Subject = Subject("", ""),  # noqa: B008 - AMBIENT
+    subject: Subject,
 ) -> Iterator[Finding]:
     """Yield the error at the end of a running program's log, for want of a known cause."""
     lines = log.splitlines() if context.status >= 500 else log.splitlines()[-3:]
@@ -103,7 +103,7 @@ def quoted_log(
     name: str,
     log: str,
     logs: str,
-    subject: Subject = Subject("", ""),  # noqa: B008 - AMBIENT
+    subject: Subject,
 ) -> Iterator[Finding]:
     """Yield the telling lines of a log, beside a finding that another command shows."""
     if lines := log_excerpt(log):

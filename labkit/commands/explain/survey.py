@@ -51,7 +51,8 @@ _T = TypeVar("_T")
 
 def explain_lab(
     namespace: str = "",
-    selection: Selection | None = None,  # AMBIENT
+    *,
+    selection: Selection,
 ) -> Report:
     """Return what is wrong in the lab, or in one namespace. Raises LabkitError."""
     with Facts(selection) as facts:

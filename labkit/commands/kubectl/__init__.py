@@ -9,13 +9,11 @@ from __future__ import annotations
 import importlib
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
 from labkit.client.selection import Selection
 from labkit.commands.grammar.flags import FlagError, FlagHelp, Flags, parse_flags
@@ -35,17 +33,13 @@ def main(
     *,
     surface: Surface,
     cwd: Path,
-    selection: Selection | None = None,
-    paths: LabPaths | None = None,
+    selection: Selection,
     known: dict[Any, Any] | None = None,
 ) -> int:
     """Run `kubectl ARGV` and return the exit code; user errors are printed, never raised.
 
     `known` caches API clients between commands.
     """
-    selection = selection or replace(
-        Selection.from_environment(), paths=paths or LabPaths.from_environment()
-    )  # AMBIENT
     clients = known if known is not None else {}
     try:
         return _main(argv, surface, cwd, selection, clients)

@@ -44,13 +44,10 @@ def complete(
     words: Sequence[str],
     current: str,
     *,
-    selection: Selection | None = None,
-    paths: LabPaths | None = None,
+    selection: Selection,
     known: dict[Any, Any] | None = None,
 ) -> list[Completion]:
     """Return the completions of `current`, or none if the cluster is unreachable."""
-    del paths  # AMBIENT
-    selection = selection or Selection.from_environment()  # AMBIENT
     try:
         return [
             candidate

@@ -63,7 +63,7 @@ def edit_document(
         patch += ["--type", "strategic" if "strategic" in content else "merge"]
         patch += ["-n", live["metadata"].get("namespace", "default")]
         patch += ["--subresource", subresource] if subresource else []
-        note("edit", exam_step, line=shlex.join(patch))
+        note("edit", exam_step, line=shlex.join(patch), paths=call.selection.paths)
         document = edited
         return f"{kind.display_name(name)} edited"
 

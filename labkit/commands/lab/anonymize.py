@@ -48,8 +48,7 @@ _IPV4 = re.compile(r"(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}(?!\d)")
 class Anonymizer:
     """A mask for the names of the user and the machine, as they are when it is created."""
 
-    def __init__(self, paths: LabPaths | None = None) -> None:
-        paths = paths or LabPaths.from_environment()  # AMBIENT
+    def __init__(self, paths: LabPaths) -> None:
         names = dict(identifying_names(paths))
         # A path goes before the user's name in it, and a domain name before its first label.
         self._masks = {name: names[name] for name in sorted(names, key=len, reverse=True)}
@@ -82,9 +81,8 @@ def _mask_address(match: re.Match[str]) -> str:
     return match[0] if is_harmless else _ADDRESS
 
 
-def identifying_names(paths: LabPaths | None = None) -> Iterator[tuple[str, str]]:
+def identifying_names(paths: LabPaths) -> Iterator[tuple[str, str]]:
     """Return each text that identifies the user or the machine, with its mask."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     impersonal = set(_IMPERSONAL)
     with suppress(OSError):  # a cloud image's user is `ubuntu`, and the report names the system
         impersonal.add(platform.freedesktop_os_release()["ID"])

@@ -140,7 +140,7 @@ def run_during_capture(
     surface: Surface,
     *,
     is_quiet: bool = False,
-    selection: Selection | None = None,
+    selection: Selection,
 ) -> int:
     """Run a command during a capture and forward its output.
 
@@ -149,7 +149,6 @@ def run_during_capture(
     from labkit.commands.lab.shell import run_shell
     from labkit.commands.surface import BufferSurface
 
-    selection = selection or Selection.from_environment()  # AMBIENT
     if is_quiet:
         return run_shell(shlex.join(command), _StderrSink(surface), selection=selection)
     if not surface.keep:
@@ -385,8 +384,8 @@ def _tunnel_info(row: JsonDict, index: int) -> str:
     return f"{tunnel}; inside: {protocol}{addresses} {info}"
 
 
-def run_in_terminal(argv: Sequence[str]) -> int:
+def run_in_terminal(argv: Sequence[str], selection: Selection) -> int:
     """Run `labkit capture …`."""
     from labkit.commands.terminal import run_for_lab
 
-    return run_for_lab("capture", lambda lab, surface: run(argv, lab, surface))
+    return run_for_lab("capture", lambda lab, surface: run(argv, lab, surface), selection)

@@ -23,9 +23,8 @@ _RUN_INSTALLED = "from labkit import cli; sys.exit(cli.run_installed(sys.argv[1]
 _NO_HELM = "echo 'helm is not installed: labkit tools install helm' >&2; exit 127\n"
 
 
-def write_scripts(parent: Path, *, hides_installed: bool, paths: LabPaths | None = None) -> Path:
+def write_scripts(parent: Path, *, hides_installed: bool, paths: LabPaths) -> Path:
     """Write the scripts into a directory below `parent`, and return that. Raises OSError."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     own_run = quote(str(paths.own.run))
     # Without a cluster the real kubectl would dial localhost. labkit's resumes or starts one.
     use_lab = (

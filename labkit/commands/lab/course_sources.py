@@ -104,9 +104,8 @@ def _download_once(url: str, surface: Surface, paths: LabPaths) -> Path:
     return partial.rename(path)
 
 
-def remove_downloaded_bundles(paths: LabPaths | None = None) -> int:
+def remove_downloaded_bundles(paths: LabPaths) -> int:
     """Delete the copies of courses' bundles, and return their size in bytes."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     freed_bytes = 0
     with locked(_downloads(paths)):
         for path in list(_downloads(paths).glob("*")):

@@ -148,13 +148,11 @@ _VALIDATORS: Validators = {
 
 
 def main(
-    words: Sequence[str], surface: Surface | None = None, selection: Selection | None = None
-) -> int:
+    words: Sequence[str], surface: Surface | None = None, *, selection: Selection) -> int:
     """Run `labkit WORDS`; only a command that needs the daemon starts it. Raises LabkitError."""
     from labkit.client import LabClient, ensure_daemon
     from labkit.commands.terminal import TerminalSurface
 
-    selection = selection or Selection.from_environment()
     lab = LabClient(selection)
     lab.wake = lambda: ensure_daemon(selection.paths)
     return dispatch(

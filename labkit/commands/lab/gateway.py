@@ -22,14 +22,13 @@ _POLL_S = 0.1
 
 
 def enable(
-    kubeconfig: str, *, is_upstream: bool = False, selection: Selection | None = None
+    kubeconfig: str, *, is_upstream: bool = False, selection: Selection
 ) -> list[str]:
     """Install what is missing, and return the names of the CRDs that are not the lab's own.
 
     The objects belong to the cluster and to no chapter, so the client records no owner. Raises
     CommandError.
     """
-    selection = selection or Selection.from_environment()  # AMBIENT
     api = KubeApi(read_context(selection, config=kubeconfig))
     try:
         foreign = []

@@ -135,10 +135,11 @@ def _feed(source: IO[bytes], stream: HijackedStream) -> None:
         return
 
 
-def main(argv: Sequence[str]) -> int:
+def main(argv: Sequence[str], selection: Selection) -> int:
     """Run `labkit host COMMAND` with this process's output, and its stdin unless that is a
     terminal.
     """
+    from labkit.client import LabClient, ensure_daemon
     from labkit.commands.terminal import TerminalSurface
 
     if not argv or argv[0] in ("-h", "--help"):  # any other arguments belong to the command
@@ -149,13 +150,6 @@ def main(argv: Sequence[str]) -> int:
         )
         TerminalSurface().out(usage)
         return 0 if argv else 1
-    return run_on_host(Selection.from_environment(), argv)
-
-
-def run_on_host(selection: Selection, argv: Sequence[str]) -> int:
-    """Run a command on the lab host with this process's streams and return its exit code."""
-    from labkit.client import LabClient, ensure_daemon
-
     lab = LabClient(selection)
     lab.wake = lambda: ensure_daemon(selection.paths)
     return run_in_terminal(lab, argv)

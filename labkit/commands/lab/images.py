@@ -124,12 +124,11 @@ TABLE = Tree(
 )
 
 
-def main(argv: Sequence[str], selection: Selection | None = None) -> int:
+def main(argv: Sequence[str], selection: Selection) -> int:
     """Run one command; the exit status is returned. Raises LabkitError."""
     from labkit.client import LabClient, ensure_daemon
     from labkit.commands.terminal import TerminalSurface
 
-    selection = selection or Selection.from_environment()
     if argv[:1] == ["prune"]:
         selection = selection.in_lab(selection.paths.own)
     paths = selection.paths

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import CommandError
 from labkit.base.kubeapi.programs import DIRECTORY_VARIABLE, program_search_path
 from labkit.base.output.cell_phase import phase
+from labkit.client.selection import Selection
 from labkit.commands.browser_links import link_urls
 from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.flags import Validators
@@ -127,11 +128,11 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "lab
     return dispatch(tree, words, lab, surface, _VALIDATORS, package=__package__, misuse=2)
 
 
-def run_in_terminal(argv: Sequence[str]) -> int:
+def run_in_terminal(argv: Sequence[str], selection: Selection) -> int:
     """Run `labkit kube …`."""
     from labkit.commands.terminal import run_for_lab
 
-    return run_for_lab("kube", lambda lab, surface: run(argv, lab, surface))
+    return run_for_lab("kube", lambda lab, surface: run(argv, lab, surface), selection)
 
 
 def start(call: Call) -> None:

@@ -264,13 +264,13 @@ def _run_command(
     from labkit.commands.lab.capture import run_during_capture
 
     load.wait_for_requests()
-    code = run_during_capture(command, surface, is_quiet=is_quiet)
+    code = run_during_capture(command, surface, is_quiet=is_quiet, selection=load.source.selection)
     load.settle(_SETTLE_S)
     return code
 
 
-def run_in_terminal(argv: Sequence[str]) -> int:
+def run_in_terminal(argv: Sequence[str], selection: Selection) -> int:
     """Run `labkit load …`."""
     from labkit.commands.terminal import run_for_lab
 
-    return run_for_lab("load", lambda lab, surface: run(argv, lab, surface))
+    return run_for_lab("load", lambda lab, surface: run(argv, lab, surface), selection)

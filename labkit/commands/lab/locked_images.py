@@ -53,12 +53,11 @@ def fetch_image(
     return True
 
 
-def prefer_locked(name: str, selection: Selection | None = None) -> None:
+def prefer_locked(name: str, selection: Selection) -> None:
     """Fetch an image that labkit is about to run into the lab, without output.
 
     After a failure, whatever runs the image pulls it by its name and reports the reason.
     """
-    selection = selection or Selection.from_environment()  # AMBIENT
     with closing(Client.of_lab(selection.acting_for(None))) as client, suppress(LabkitError):
         client.wake = partial(ensure_daemon, selection.paths)
         fetch_image(client, name, BufferSurface())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from labkit.client.selection import Selection
 import os
 import time
 from collections.abc import Iterator, Sequence
@@ -88,14 +89,14 @@ def _count(text: str) -> str:
     return text
 
 
-def main(argv: Sequence[str], paths: LabPaths | None = None) -> int:
+def main(argv: Sequence[str], selection: Selection) -> int:
     """Run `labkit logs`."""
     surface = TerminalSurface()
     line = parse_command_line("labkit logs", TABLE, argv, surface, {"tail": _count})
     if line is None:
         return 0
     flags, _ = line
-    path, tail = (paths or LabPaths.from_environment()).daemon_log, flags["tail"]
+    path, tail = selection.paths.daemon_log, flags["tail"]
     text, position = last_lines(path, None if tail == "all" else int(tail))
     surface.out_bytes(text)
     if flags["follow"]:

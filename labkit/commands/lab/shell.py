@@ -64,13 +64,12 @@ def exec_python(statements: str) -> str:
     return f'exec {shlex.quote(sys.executable)} -P -c {shlex.quote(code)} "$@"\n'
 
 
-def wrappers_without(programs: Collection[str], paths: LabPaths | None = None) -> Path:
+def wrappers_without(programs: Collection[str], paths: LabPaths) -> Path:
     """Return a directory of the scripts that run labkit's CLIs from a shell, except `programs`.
 
     It is named by a hash of its content, so that kernels of two Pythons do not overwrite each
     other's.
     """
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     texts = {name: f"#!/bin/sh\n{exec_line(name)}" for name in _PROGRAMS if name not in programs}
     digest = hashlib.sha256("".join(texts.values()).encode()).hexdigest()[:8]
     directory = paths.run / "bin" / digest
@@ -84,19 +83,17 @@ def wrappers_without(programs: Collection[str], paths: LabPaths | None = None) -
     return directory
 
 
-def environment(selection: Selection | None = None) -> dict[str, str]:
+def environment(selection: Selection) -> dict[str, str]:
     """Return the environment for shell commands, with the wrappers first on PATH."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     variables = selection.environment()
     path = variables.get("PATH", os.defpath)
     return variables | {"PATH": f"{wrappers_without((), selection.paths)}{os.pathsep}{path}"}
 
 
 def popen(
-    script: str, *, stdin: int, stderr: int, selection: Selection | None = None
+    script: str, *, stdin: int, stderr: int, selection: Selection
 ) -> subprocess.Popen[bytes]:
     """Start `sh -c script` in a new session, with its output in a pipe."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     return subprocess.Popen(
         ["/bin/sh", "-c", script],
         stdin=stdin,
@@ -115,14 +112,13 @@ def send_signal(process: subprocess.Popen[bytes], number: signal.Signals) -> Non
 
 
 def run_shell(
-    script: str, sink: _Sink, *, stdin: bytes | None = None, selection: Selection | None = None
+    script: str, sink: _Sink, *, stdin: bytes | None = None, selection: Selection
 ) -> int:
     """Run a shell command line, streaming its output, and return its exit status as sh does.
 
     The stop button reaches the line as SIGINT; pressed three times it is SIGKILL. Raises
     KeyboardInterrupt after the line has ended, so that the rest of the cell does not run.
     """
-    selection = selection or Selection.from_environment()  # AMBIENT
     process = popen(
         script,
         stdin=subprocess.DEVNULL if stdin is None else subprocess.PIPE,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from labkit.client.selection import Selection
 import hashlib
 import os
 import platform
@@ -130,7 +131,7 @@ ARM_TOOLS = {
 }
 
 
-def main(argv: Sequence[str]) -> int:
+def main(argv: Sequence[str], selection: Selection) -> int:  # noqa: ARG001 - it needs no lab
     """Run `labkit tools`. Raises LabkitError."""
     return run(argv, TerminalSurface(), "labkit tools")
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from labkit.client.selection import Selection
 import time
 from collections.abc import Sequence
 
@@ -45,14 +46,13 @@ _Items = dict[TrashItem, FileTrash | LabTrash | None]
 """Items, each with the directory that holds it, or with None if labkitd does."""
 
 
-def main(argv: Sequence[str]) -> int:
+def main(argv: Sequence[str], selection: Selection) -> int:
     """Run `labkit trash`. Raises LabkitError."""
-    return run(argv, TerminalSurface(), "labkit trash", LabPaths.from_environment())
+    return run(argv, TerminalSurface(), "labkit trash", selection.paths)
 
 
-def run(argv: Sequence[str], surface: Surface, program: str, paths: LabPaths | None = None) -> int:
+def run(argv: Sequence[str], surface: Surface, program: str, paths: LabPaths) -> int:
     """Run the command under the name `program`, in a terminal or a notebook."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     line = parse_command_line(program, TABLE, argv, surface, {})
     if line is None:
         return 0

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
+from labkit.client.selection import Selection
+
 if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.commands.surface import Surface
@@ -29,13 +31,11 @@ def run(
     return groups[group](words, lab, surface, f"{prog} {group}" if prog else f"%{group}")
 
 
-def main(argv: Sequence[str]) -> int:
+def main(argv: Sequence[str], selection: Selection) -> int:
     """Run a cluster command in a terminal; the first argument is the group, such as `nodes`."""
-    return run_in_terminal(argv[0], argv[1:])
-
-
-def run_in_terminal(group: str, argv: Sequence[str]) -> int:
-    """Run one command line of a group with this process's input and output."""
     from labkit.commands.terminal import run_for_lab
 
-    return run_for_lab(group, lambda lab, surface: run(group, argv, lab, surface), timeout_s=600)
+    group, *words = argv
+    return run_for_lab(
+        group, lambda lab, surface: run(group, words, lab, surface), selection, timeout_s=600
+    )

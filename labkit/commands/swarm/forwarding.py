@@ -38,10 +38,9 @@ def is_forwarded(words: Sequence[str]) -> bool:
 
 
 def complete(
-    words: Sequence[str], current: str, selection: Selection | None = None
+    words: Sequence[str], current: str, selection: Selection
 ) -> list[Completion]:
     """Return the completions of `current` after `words`, with the names that a manager knows."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     client = Client.selected(selection)
     if not is_forwarded(words):
         names = [name for name in DOCKER_WORDS if not words and name.startswith(current)]
@@ -58,14 +57,13 @@ def docker_arguments(
     typed: str,
     surface: Surface,
     prog: str,
-    selection: Selection | None = None,
+    selection: Selection,
 ) -> list[str]:
     """Return the arguments of `docker` that run `words` on a manager, and show that line.
 
     It starts a swarm if the command needs one. The line is shown as it was `typed`, because an
     expanded variable may hold a secret. Without `typed`, as in a shell, it has no arguments.
     """
-    selection = selection or Selection.from_environment()  # AMBIENT
     argv = docker_words(words)
     path = _runnable_command(argv)
     if not path:

@@ -82,7 +82,7 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str) -> in
 
 
 def _suggestion(word: str, prog: str) -> str:
-    from labkit.commands.advice.typed_line import closest
+    from labkit.client.diagnosis.patterns import closest
     from labkit.commands.docker.dispatch import COMMANDS
 
     if word in ("-c", "-H") or word.startswith(("--context", "--host")):

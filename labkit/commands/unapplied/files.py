@@ -41,9 +41,8 @@ def unapplied_manifests(directory: Path, selection: Selection) -> list[Section]:
     return []
 
 
-def unapplied_in(directory: Path, selection: Selection | None = None) -> list[Finding]:
+def unapplied_in(directory: Path, selection: Selection) -> list[Finding]:
     """Return the edits in a directory that are not applied, unless finding them is the task."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     policy = selection.help
     if not policy.allows(Help.GENERAL):
         return []

@@ -62,7 +62,7 @@ yourself. Without NOTEBOOK, it is the notebook of the exercise in the current di
 )
 
 
-def main(argv: Sequence[str]) -> int:
+def main(argv: Sequence[str], selection: Selection) -> int:
     """Hand in and print the result. Raises LabkitError if nothing could be packed."""
     line = parse_command_line("labkit handin", TABLE, argv, TerminalSurface(), {})
     if line is None or is_grading():
@@ -75,7 +75,7 @@ def main(argv: Sequence[str]) -> int:
         hint = "run it in the exercise's directory, or: labkit handin --exercise 07 NOTEBOOK"
         raise InvalidParameter(error.message, hint=hint) from error
     path = Path(operands[0] if operands else f"{folder.name}.ipynb").resolve()
-    live, terminal = None, Selection.from_environment()
+    live, terminal = None, selection
     if not flags["json"] and path.is_file():
         # Packing comes first, and explains an error.
         with exercise_lab(terminal, directory) as selection, suppress(LabkitError):
@@ -132,7 +132,7 @@ def hand_in(selection: Selection, path: Path, exercise: Exercise) -> HandIn:
         data, outcome.progress = progress
         outcome.packed.append(PROGRESS_FILE)
         records.append(Attachment(PROGRESS_FILE, data))
-    receipt = _unscored_receipt(selection.paths, path, exercise, outcome.max)
+    receipt = _unscored_receipt(selection.paths, path, exercise, outcome.max, selection.paths)
     outcome.has_hints = bool(receipt.hints)
     # Written before the replay, so that an interrupt at the deadline leaves a file to upload.
     archive = _write(target, work, records, receipt)
@@ -192,13 +192,15 @@ def _describe_packing(
     return outcome
 
 
-def _unscored_receipt(lab: LabPaths, path: Path, exercise: Exercise, max_score: float) -> Receipt:
+def _unscored_receipt(
+    lab: LabPaths, path: Path, exercise: Exercise, max_score: float, paths: LabPaths
+) -> Receipt:
     hints = hint_counts(lab, exercise.name, path.parent)
     checked = last_check(lab, exercise.name, exercise.judged_by)
     receipt = Receipt(
         None, max_score, last_check=checked, hints=hints, judged_by=exercise.judged_by
     )
-    return with_variants(receipt, path)
+    return with_variants(receipt, path, paths)
 
 
 def _drop_harmful_cells(

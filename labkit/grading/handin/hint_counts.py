@@ -39,10 +39,9 @@ def count_hint(
     number: int = 0,
     directory: Path = Path(),
     *,
-    paths: LabPaths | None = None,
+    paths: LabPaths,
 ) -> None:
     """Record that the hint with this `number` was read, or without one, a further hint."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     own = _file(paths, exercise, copy_around(directory))
     with suppress(OSError, LabkitError):  # the hint is still shown
         own.parent.mkdir(parents=True, exist_ok=True)

@@ -80,7 +80,7 @@ def check(
     failed_pulls: Sequence[str] = (),
     stage: int | None = None,
     level: int | None = None,
-    selection: Selection | None = None,
+    selection: Selection,
 ) -> Report:
     """Evaluate the visible checks of `exercise` against the lab that is running here.
 
@@ -89,7 +89,6 @@ def check(
     While the lab lacks an image of `failed_pulls`, what is not met is not judged.
     While a submission is graded the checks are elsewhere, and the report is empty and says so.
     """
-    selection = selection or Selection.from_environment()  # AMBIENT
     if is_grading():
         if stage is None and (request_check := getattr(_shell(), "request_check", None)):
             request_check()
@@ -254,13 +253,12 @@ def local_world(
     *,
     seed: int | None = None,
     folder: Path | None = None,
-    selection: Selection | None = None,
+    selection: Selection,
 ) -> World:
     """Return the World of the selected engine and cluster, by default the lab's.
 
     A DOCKER_HOST that points to one of the lab's nodes still counts as this lab.
     """
-    selection = selection or Selection.from_environment()  # AMBIENT
     engine = selected_engine(selection)
     lab_socket = partial(connect_unix, selection.paths.docker_socket)
     docker = BoundedHttpClient(
@@ -300,14 +298,13 @@ def next_hint(
     *,
     stage: int | None = None,
     level: int | None = None,
-    selection: Selection | None = None,
+    selection: Selection,
 ) -> Hint | None:
     """Return the next hint, from vague to explicit, or None if there is none.
 
     Without `check` (a title or part of one), it is for the first failing check of the exercise or
     of its `stage` or `level`. The last hint repeats.
     """
-    selection = selection or Selection.from_environment()  # AMBIENT
     if is_grading():
         return None
     folder = find_edition(exercise)

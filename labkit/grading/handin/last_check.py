@@ -29,13 +29,12 @@ def last_check(
 
 
 def remember_check(
-    report: Report, paths: LabPaths | None = None, *, only_if_better: bool = False
+    report: Report, paths: LabPaths, *, only_if_better: bool = False
 ) -> None:
     """Store a result for the whole exercise.
 
     Hand in checks the lab too, but `only_if_better`: the student may have cleaned up after Check.
     """
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     if report.stage is not None or report.target or not report.results:
         return
     if only_if_better and report.score <= sum(

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.lab.paths import LabPaths
 from labkit.grading.submissions.file_kinds import is_litter
 from labkit.grading.submissions.receipt import PROGRESS_FILE, RECEIPT_FILE, Receipt
 from labkit.grading.submissions.students import holds_attempt
@@ -92,10 +93,10 @@ def collect_work(notebook: Path, exercise: Exercise) -> Work:
     return work
 
 
-def with_variants(receipt: Receipt, notebook: Path) -> Receipt:
-    """Return a receipt with the selected lab's variants, and the seed of the notebook's copy."""
+def with_variants(receipt: Receipt, notebook: Path, paths: LabPaths) -> Receipt:
+    """Return a receipt with a lab's variants, and the seed of the notebook's copy."""
     copy = notebook.resolve().parent.parent.parent  # COPY/exercises/NAME/NAME.ipynb
-    return replace(receipt, variants=recorded_variants(), drawn_seed=stored_seed(copy))
+    return replace(receipt, variants=recorded_variants(paths), drawn_seed=stored_seed(copy))
 
 
 def _secret_in(data: bytes) -> str:

@@ -50,7 +50,7 @@ the exercise in the current directory is graded.""",
 )
 
 
-def main(argv: Sequence[str]) -> int:
+def main(argv: Sequence[str], selection: Selection) -> int:
     """Rehearse and print the result. Raises LabkitError if the notebook cannot be graded."""
     validators = {"seed": whole_number}
     line = parse_command_line("labkit rehearse", TABLE, argv, TerminalSurface(), validators)
@@ -60,7 +60,7 @@ def main(argv: Sequence[str]) -> int:
     directory = Path(operands[0]).resolve().parent if operands else Path.cwd()
     exercise = Exercise.load(find_exercise(flags["exercise"] or None, directory))
     path = Path(operands[0] if operands else f"{exercise.name}.ipynb")
-    terminal = Selection.from_environment()
+    terminal = selection
     with exercise_lab(terminal, directory, resumes=False) as selection:
         view = rehearse(selection, path, exercise, int(flags["seed"]) if flags["seed"] else None)
     if flags["json"]:
@@ -83,7 +83,7 @@ def rehearse(selection: Selection, path: Path, exercise: Exercise, seed: int | N
         work = collect_work(path, original)
         history = ExerciseHistory(None, original.name, path.absolute(), lab=selection.paths)
         work.notebook = history.with_restarts(work.notebook)
-        receipt = Attachment(RECEIPT_FILE, with_variants(Receipt(), path).encode())
+        receipt = Attachment(RECEIPT_FILE, with_variants(Receipt(), path, selection.paths).encode())
         result, seed = grade_archive(selection, work.archive([receipt]), original, seed)
     if result.status != "ok":
         result.notes += [f"without {name}: {reason}" for name, reason in work.left_out.items()]

@@ -37,7 +37,7 @@ def with_stop_losses(report: Report, paths: LabPaths) -> Report:
     unmet_levels = {result.check.level for result in unmet}
     in_unmet_levels = [result for result in report.results if result.check.level in unmet_levels]
     for incident in incidents:
-        if _is_about(incident, in_unmet_levels) and (losses := _losses_of(incident, boot)):
+        if _is_about(incident, in_unmet_levels) and (losses := _losses_of(incident, boot, paths)):
             sentence = (
                 f"{losses} If your repair or the evidence needs that, start the incident again, "
                 "and then repeat your repair."
@@ -63,14 +63,14 @@ def _is_about(incident: IncidentRecord, results: Sequence[CheckResult]) -> bool:
     return False
 
 
-def _losses_of(incident: IncidentRecord, boot: JsonDict) -> str:
+def _losses_of(incident: IncidentRecord, boot: JsonDict, paths: LabPaths) -> str:
     """Return the sentences on what the stop took from an incident, or ""."""
     sentences = []
     if lost := [name for name in boot.get("lost", ()) if incident.is_named_in(name)]:
         sentences.append(_removed(lost))
     resume = boot.get("resume")
     # An incident that was built again after the stop has new objects of the same names.
-    if resume and saved_at(incident) < resume["time"]:
+    if resume and saved_at(incident, paths) < resume["time"]:
         restarted = {}
         for kind, names in resume["restarted"].items():
             restarted[kind] = [name for name in names if incident.is_named_in(name)]

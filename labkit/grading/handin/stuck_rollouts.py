@@ -20,9 +20,8 @@ from labkit.lessons.checks.state.world import World
 from labkit.records.help_policy import HelpPolicy
 
 
-def with_stuck_rollouts(report: Report, world: World, policy: HelpPolicy | None = None) -> Report:
+def with_stuck_rollouts(report: Report, world: World, policy: HelpPolicy) -> Report:
     """Add a remark for each unfinished rollout in a namespace that an unmet check has read."""
-    policy = policy or Selection.from_environment().help  # AMBIENT
     namespaces = set()
     for result in report.leading:
         for read in result.reads if result.outcome == "unmet" else ():

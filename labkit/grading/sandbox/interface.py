@@ -166,9 +166,9 @@ class BaseLab(ABC):
         api = BoundedHttpClient(connect, timeout_s=deadline_s, deadline_s=deadline_s)
         api.post("/v1/images/unpack", {"images": references})
 
-    def install(self, image: str, command: str) -> None:
+    def install(self, image: str, command: str, own: LabPaths) -> None:
         """Run a command that installs packages, to have them cached. Raises LabkitError."""
-        with contextlib.closing(EngineApi(f"unix://{self.sockets[0]}")) as engine:
+        with contextlib.closing(EngineApi(Selection(own), f"unix://{self.sockets[0]}")) as engine:
             cache_packages(engine, image, command)
 
 

@@ -17,6 +17,7 @@ from labkit.base.errors import CommandError, Conflict, InvalidParameter, NotFoun
 from labkit.base.files.text_files import decode
 from labkit.base.files.written_files import WrittenFiles, content_hash
 from labkit.base.output.sanitize import for_terminal
+from labkit.client.selection import Selection
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.output_file import write_output
 from labkit.commands.subcommand_dispatch import run_subcommand
@@ -118,9 +119,9 @@ TABLE = Tree(
 _MAX_NAMES = 12
 
 
-def main(argv: Sequence[str]) -> int:
+def main(argv: Sequence[str], selection: Selection) -> int:
     """Run `labkit gradebook`. Raises LabkitError."""
-    return run_subcommand(TABLE, argv)
+    return run_subcommand(TABLE, argv, selection=selection)
 
 
 def review(call: Call) -> None:

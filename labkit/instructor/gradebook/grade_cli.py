@@ -65,10 +65,10 @@ _VALIDATORS: Validators = {
 }
 
 
-def main(argv: Sequence[str]) -> int:
+def main(argv: Sequence[str], selection: Selection) -> int:
     """Grade and return the exit code: 0 done, 2 cannot start, 130 interrupted."""
     try:
-        options = read_options(argv)
+        options = read_options(argv, selection)
         if options is None:
             return 0
         try:
@@ -87,7 +87,7 @@ def main(argv: Sequence[str]) -> int:
         return 2
 
 
-def read_options(argv: Sequence[str]) -> Options | None:
+def read_options(argv: Sequence[str], selection: Selection) -> Options | None:
     """Parse the arguments. Return None if help was printed. Raises CommandLineError."""
     line = parse_command_line("labkit grade", TABLE, argv, TerminalSurface(), _VALIDATORS)
     if line is None:
@@ -105,7 +105,7 @@ def read_options(argv: Sequence[str]) -> Options | None:
         )
     seed = flags["seed"]
     return Options(
-        selection=Selection.from_environment(),
+        selection=selection,
         exercise=exercise,
         submissions=submissions,
         out=out,
@@ -155,4 +155,4 @@ def _grade_sample(options: Options) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    sys.exit(main(sys.argv[1:], Selection.from_environment()))

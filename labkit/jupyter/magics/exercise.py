@@ -128,7 +128,7 @@ def _show_unapplied(notebook: NotebookKernel) -> None:
     from labkit.commands.unapplied.files import unapplied_in
     from labkit.lessons.tutor.feedback import unapplied_card
 
-    if findings := unapplied_in(_setup(notebook).directory()):
+    if findings := unapplied_in(_setup(notebook).directory(), notebook.selection):
         card = unapplied_card(findings, "The checks below judge what runs, but ")
         show(card.text, card.html)
 

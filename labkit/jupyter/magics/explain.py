@@ -183,7 +183,7 @@ def _diagnose(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
             raise InvalidParameter(
                 "%explain cannot be piped or run in the background", hint="!labkit explain …"
             )
-        result = explain(line.words, surface, "%explain")
+        result = explain(line.words, surface, "%explain", notebook.selection)
         if result is not None and keep:
             surface.out(f"{report_text(result)}\n")
         elif result is not None:

@@ -393,7 +393,7 @@ def run_reset(notebook: NotebookKernel, words: list[str], surface: NotebookSurfa
 def run_as_in_terminal(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.daemon import main
 
-    return main(words, surface, notebook.selection)
+    return main(words, surface, selection=notebook.selection)
 
 
 def run_kube(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:

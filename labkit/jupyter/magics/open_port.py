@@ -93,7 +93,7 @@ def open_port(notebook: NotebookKernel, words: list[str]) -> int:
         if state == "silent":
             if error := exit_error(client, name, "%lab open"):
                 raise error
-            cause = failure_at_port(container["Id"], port)
+            cause = failure_at_port(container["Id"], port, notebook.selection)
             notes.append(cause.finding if cause else f"nothing answers at {name}:{port} yet")
     show("\n".join([url, *notes]) + "\n", _html(url, f"{name}:{port}", notes, state))
     return 0
@@ -185,7 +185,7 @@ def _show_port(notebook: NotebookKernel, port: int, host: str, title: str, notes
         notes.append(warning)
     state = _link_state(port, warning)
     if state == "silent":
-        cause = failure_of(BROWSER, f"localhost:{port}")
+        cause = failure_of(BROWSER, f"localhost:{port}", selection=notebook.selection)
         notes.append(f"nothing answers at {title} yet" + (f": {cause.finding}" if cause else ""))
     show("\n".join([url, *notes]) + "\n", _html(url, title, notes, state))
     return 0

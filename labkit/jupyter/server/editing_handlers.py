@@ -19,7 +19,7 @@ from labkit.base.errors import InvalidParameter, LabkitError, NotFound
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import replace_surrogates
 from labkit.jupyter.server.request import ROUTE
-from labkit.records.course.course_copy import copy_around, last_copy
+from labkit.records.course.course_copy import copy_around, last_copy, learner_lab
 from labkit.records.exam_journal import running_exam
 
 
@@ -83,7 +83,7 @@ def _completions(request: _Handler) -> object:
 def _problems(request: _Handler) -> object:
     from labkit.jupyter.editing.assistant import find_problems
 
-    if running_exam():
+    if running_exam(learner_lab()):
         return []
     return [asdict(problem) for problem in find_problems(*request.texts("name", "text"))]
 

@@ -11,7 +11,7 @@ from labkit.base.errors import LabkitError
 from labkit.commands.lab.client_scripts import write_scripts
 from labkit.jupyter.server.hub import is_course_hub
 from labkit.jupyter.server.lesson_terminals import start_in_lessons
-from labkit.records.course.course_copy import copy_around
+from labkit.records.course.course_copy import copy_around, learner_lab
 from labkit.records.course.course_directory import is_course
 
 
@@ -29,7 +29,9 @@ def add_clients(serverapp: Any) -> None:
     root = Path(serverapp.root_dir).resolve()
     has_course = serves_course(serverapp)
     try:
-        directory = write_scripts(Path(serverapp.runtime_dir), hides_installed=has_course)
+        directory = write_scripts(
+            Path(serverapp.runtime_dir), hides_installed=has_course, paths=learner_lab()
+        )
         start_in_lessons(manager, root, directory, only_named=not (has_course or is_course_hub()))
     except (LabkitError, OSError) as error:
         serverapp.log.warning("labkit: terminals get no docker and kubectl: %s", error)

@@ -12,13 +12,12 @@ from pathlib import Path
 
 from labkit.base.files.private_directory import make_private
 from labkit.base.files.stored_file import locked, replace_file
-from labkit.base.lab.paths import LabPaths
 from labkit.lessons.copy.cell_merge import hashes
 from labkit.lessons.copy.copy_seed import ensure_seed, is_begun, seed_cells, seeded
 from labkit.lessons.copy.manifest import read_manifest, write_manifest
 from labkit.lessons.copy.upgrade import is_beside_its_course
 from labkit.records.course.course_config import load_course
-from labkit.records.course.course_copy import MARK, copy_around
+from labkit.records.course.course_copy import MARK, copy_around, learner_lab
 from labkit.records.course.course_directory import SOURCE
 from labkit.records.course.markup import source_of
 from labkit.records.course.notebook_file import document_text, parse_document
@@ -36,7 +35,7 @@ def record_published(directory: Path) -> None:
 def published_record(directory: Path) -> Path:
     """Return the file that exists once this user has published to a directory."""
     digest = hashlib.sha256(os.fsencode(directory.resolve())).hexdigest()
-    return LabPaths.from_environment().own.home / "published-courses" / digest
+    return learner_lab().home / "published-courses" / digest
 
 
 def adopt(notebook: Path) -> int | None:

@@ -16,7 +16,6 @@ from labkit.base.files.stored_file import locked, replace_file
 from labkit.base.files.text_files import read_text
 from labkit.base.files.trees import paths_below
 from labkit.base.files.written_files import WrittenFiles, content_hash
-from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
 from labkit.client.trash.displaced import trash_unrecorded
 from labkit.client.trash.files import FileTrash
@@ -25,7 +24,7 @@ from labkit.lessons.copy.git_commands import clone, newer_remote
 from labkit.lessons.copy.learner_copy import CopyResult, copy_course
 from labkit.lessons.progress.store import record_judging_checks
 from labkit.records.course.course_config import Course, load_course
-from labkit.records.course.course_copy import MARK, STATE
+from labkit.records.course.course_copy import MARK, STATE, learner_lab
 from labkit.records.course.course_directory import COURSE_FILE, SOURCE
 from labkit.records.course.editions import HANDOUT, edition_folder
 from labkit.records.course.published_list import LIST_FILE, verified_files, written_hashes
@@ -149,7 +148,7 @@ def _confirm(folder: Path, origin: str, surface: Surface, trust: bool) -> None:
     The consent is stored in LABKIT_HOME. In the copy, a published course could supply its own.
     """
     digest = hashlib.sha256(os.fsencode(f"{folder.resolve()}\0{origin}")).hexdigest()
-    home = LabPaths.from_environment().own.home
+    home = learner_lab().home
     consent = home / "trusted-courses" / digest
     if consent.exists():
         return
@@ -223,7 +222,7 @@ def install_source(source: Path, folder: Path) -> list[str]:
             files.record(name, content_hash(path.read_bytes()))
         files.remove_abandoned()
         old = [f"{SOURCE}/{name}" for name in files_in(folder / SOURCE)]
-        trash = FileTrash(folder.absolute())
+        trash = FileTrash(folder.absolute(), learner_lab())
         trashed = trash_unrecorded(files, old, trash, "before a course update")
         # In this order, course.toml never names a file that is missing.
         for name in sorted(new, key=lambda name: name == f"{SOURCE}/{COURSE_FILE}"):

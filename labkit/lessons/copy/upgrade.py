@@ -14,6 +14,7 @@ from labkit.client.trash.files import FileTrash
 from labkit.lessons.copy.cell_merge import hashes
 from labkit.lessons.copy.manifest import FORMAT, Manifest
 from labkit.records.course.course_config import Course, load_course
+from labkit.records.course.course_copy import learner_lab
 from labkit.records.course.course_directory import COURSE_FILE, SOURCE
 from labkit.records.course.links import GLOSSARY, notebooks_of, supporting_files
 from labkit.records.course.markup import source_of
@@ -47,7 +48,9 @@ def _trash_outdated_pages(manifest: Manifest, folder: Path, course: Course) -> l
         is_page = name.startswith("notebooks/") and name.endswith((".md", ".svg"))
         if is_page and not files.holds(name, source.read_bytes()):
             outdated.append(name)
-    return trash_unrecorded(files, outdated, FileTrash(folder.absolute()), "before a course update")
+    return trash_unrecorded(
+        files, outdated, FileTrash(folder.absolute(), learner_lab()), "before a course update"
+    )
 
 
 def upgrade_hashes(given: Mapping[str, str], cells: Iterable[Mapping[str, Any]]) -> dict[str, str]:

@@ -95,10 +95,10 @@ class ExerciseHistory(Stage):
         exercise: str,
         path: Path | None = None,
         *,
-        lab: LabPaths | None = None,
+        lab: LabPaths,
     ) -> None:
         self.exercise = exercise
-        self.lab = lab or LabPaths.from_environment()  # AMBIENT
+        self.lab = lab
         """The lab that has the history."""
         self._optional_shell = shell
         self._owner = history.owner_of(exercise)

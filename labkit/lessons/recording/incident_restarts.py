@@ -92,9 +92,8 @@ def is_named_after(app: str, name: str) -> bool:
     return re.match(rf"{re.escape(app)}([-_:/.]|$)", name) is not None
 
 
-def note_restart(restart: Restart, selection: Selection | None = None) -> None:
+def note_restart(restart: Restart, selection: Selection) -> None:
     """Add a restart to the history of the open exercise, if there is one."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     if current := history.current_run(selection):
         owner, run = current
         detail = asdict(restart) | {"at": time.time(), "run": run}

@@ -10,9 +10,8 @@ from labkit.base.variables import ENVIRONMENT
 from labkit.client.selection import Selection
 
 
-def start_lessons_cluster(argv: Sequence[str], selection: Selection | None = None) -> None:
+def start_lessons_cluster(argv: Sequence[str], selection: Selection) -> None:
     """Start the cluster for the first `kubectl` or `helm` of a lesson, as a cell does."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     if selection.paths.kubeconfig.exists():
         return
     from labkit.client import LabClient, ensure_daemon

@@ -172,7 +172,7 @@ class Checker:
         if self._is_solved(step) or step.part != self._journal.part:
             return []  # later cells change the objects on purpose
         self._enter_lesson(step)
-        return unapplied_files(step)
+        return unapplied_files(step, self.state.entry.selection)
 
     def _judge_state(self, step: Step, gap: Gap, *, wait: bool) -> _Judgement:
         """Judge a gap without running its cell, and record it if it is solved."""

@@ -67,14 +67,13 @@ def keeping_file(step: Step, outdated: Sequence[Step]) -> Iterator[None]:
 
 
 def unapplied_files(
-    step: Step, selection: Selection | None = None, *, since_s: float = 0
+    step: Step, selection: Selection, *, since_s: float = 0
 ) -> list[Finding]:
     """Return the differences between the files that a step applies and the objects that run."""
     from labkit.commands.unapplied.files import unapplied_by
 
     if BLANK in answer_from_file(step):  # the Editor button has written it, not the learner
         return []
-    selection = selection or Selection.from_environment()  # AMBIENT
     findings = []
     for line in commands_of(step):
         findings += unapplied_by(line, selection, since_s=since_s)

@@ -268,7 +268,9 @@ class Verdicts:
             self._refuse_answer(step, gap, world, failure, report)
             return False
         # The cell may have reached the goal in another way than with an earlier attempt's file.
-        if unapplied := unapplied_files(step, since_s=self.run.started_s if self.run else 0):
+        if unapplied := unapplied_files(
+            step, self.state.entry.selection, since_s=self.run.started_s if self.run else 0
+        ):
             self.state.mark_disturbed()
             self.state.journal.wrong.add(step.id)
             self.show_card(unapplied_card(unapplied))
@@ -284,7 +286,9 @@ class Verdicts:
         """Say why a gap is not solved. There is no `report` if its cell has failed."""
         is_name_taken = bool(failure and _CONFLICT.search(world.output))
         since_s = self.run.started_s if self.run and not edits_file(step) else 0
-        unapplied = unapplied_files(step, since_s=since_s) if report else []
+        unapplied = (
+            unapplied_files(step, self.state.entry.selection, since_s=since_s) if report else []
+        )
         self.state.mark_disturbed()
         evidence = evidence_of(report, world) if report else world.output
         way_back = self.detours.button(step)

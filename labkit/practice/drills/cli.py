@@ -16,6 +16,7 @@ from labkit.base.errors import Conflict, Forbidden, InvalidParameter, LabkitErro
 from labkit.base.files.trees import paths_below
 from labkit.base.lab.paths import LabPaths
 from labkit.client.lab_selection import current_name
+from labkit.client.selection import Selection
 from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.surface import Table
@@ -119,9 +120,9 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "lab
     return dispatch(tree, words, lab, surface, validators, package=__package__, misuse=2)
 
 
-def run_in_terminal(argv: Sequence[str]) -> int:
+def run_in_terminal(argv: Sequence[str], selection: Selection) -> int:
     """Run `labkit drill …`."""
-    return run_for_lab("drill", lambda lab, surface: run(argv, lab, surface))
+    return run_for_lab("drill", lambda lab, surface: run(argv, lab, surface), selection)
 
 
 def _stored() -> dict[str, Any]:

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter, NotFound
+from labkit.client.selection import Selection
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Call, Command
 from labkit.commands.terminal import run_for_lab
@@ -44,9 +45,9 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "lab
     return 0
 
 
-def run_in_terminal(argv: Sequence[str]) -> int:
+def run_in_terminal(argv: Sequence[str], selection: Selection) -> int:
     """Run `labkit review …`."""
-    return run_for_lab("review", lambda lab, surface: run(argv, lab, surface))
+    return run_for_lab("review", lambda lab, surface: run(argv, lab, surface), selection)
 
 
 def _due_questions() -> list[ReviewCard]:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
 from labkit.client.lab_selection import current_name
+from labkit.client.selection import Selection
 from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.terminal import run_for_lab
@@ -135,9 +136,9 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "lab
     return dispatch(tree, words, lab, surface, validators, package=__package__, misuse=2)
 
 
-def run_in_terminal(argv: Sequence[str]) -> int:
+def run_in_terminal(argv: Sequence[str], selection: Selection) -> int:
     """Run `labkit exam …`."""
-    return run_for_lab("exam", lambda lab, surface: run(argv, lab, surface))
+    return run_for_lab("exam", lambda lab, surface: run(argv, lab, surface), selection)
 
 
 def choose_tasks(seed: int) -> list[Drill]:

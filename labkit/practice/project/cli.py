@@ -16,6 +16,7 @@ from labkit.base.errors import CommandError, Conflict, InvalidParameter, LabkitE
 from labkit.base.kubeapi.programs import tools_directory
 from labkit.client import LabClient, ensure_daemon, inherited
 from labkit.client.lab_selection import OWN, current_name
+from labkit.client.selection import Selection
 from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.lab.shell import wrappers_without
@@ -136,9 +137,9 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "lab
     return dispatch(tree, words or ["list"], lab, surface, package=__package__, misuse=2)
 
 
-def run_in_terminal(argv: Sequence[str]) -> int:
+def run_in_terminal(argv: Sequence[str], selection: Selection) -> int:
     """Run `labkit project …`."""
-    return run_for_lab("project", lambda lab, surface: run(argv, lab, surface))
+    return run_for_lab("project", lambda lab, surface: run(argv, lab, surface), selection)
 
 
 def milestone_of(call: Call) -> Milestone:

@@ -17,6 +17,7 @@ from labkit.base.kubeapi.programs import find_program
 from labkit.base.polling import wait_until
 from labkit.base.types import JsonDict
 from labkit.client.kustomize import build_confined
+from labkit.client.selection import Selection
 from labkit.commands.lab import gateway
 from labkit.lessons.checks.state.commands import recording
 from labkit.lessons.checks.state.engine_view import Container, ExecResult
@@ -257,7 +258,7 @@ class KubeTrial(Trial):
         assert self._cluster is not None, "the build starts it"
         self._cluster.result()
         if any("gateway.networking" in str(obj.get("apiVersion")) for obj in self.objects):
-            gateway.enable(str(self.paths.kubeconfig))
+            gateway.enable(str(self.paths.kubeconfig), selection=Selection.isolated(self.paths))
         for name in set(self.namespaces) - {"default"}:
             namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": self._metadata(name)}
             self.run("kubectl apply -f -", json.dumps(namespace))

@@ -19,7 +19,7 @@ from labkit.records.course.course_copy import (
     STATE,
     copy_around,
     last_copy,
-    learner_home,
+    learner_lab,
     remember_copy,
 )
 from labkit.records.course.course_directory import SOURCE, builtin_course, course_files
@@ -84,7 +84,7 @@ def _own_course() -> Path | None:
 
 
 def _in_home() -> Path:
-    return learner_home() / "answers"
+    return learner_lab().home / "answers"
 
 
 def _in_copy(folder: Path) -> Path:

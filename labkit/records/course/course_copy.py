@@ -31,9 +31,9 @@ _GITATTRIBUTES = """\
 """
 
 
-def learner_home() -> Path:
-    """Return the home of what belongs to the person, whichever lesson's lab a command works on."""
-    return LabPaths.from_environment().own.home
+def learner_lab() -> LabPaths:
+    """Return the lab with what belongs to the person, whichever lesson's lab a command works on."""
+    return LabPaths.from_environment().own
 
 
 def copy_around(path: Path) -> Path | None:
@@ -87,7 +87,7 @@ def _create(path: Path, text: str) -> None:
 
 
 def _pointer() -> Path:
-    return learner_home() / "course-copy"
+    return learner_lab().home / "course-copy"
 
 
 def _is_copy(directory: Path) -> bool:

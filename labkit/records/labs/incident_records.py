@@ -56,11 +56,11 @@ class IncidentRecord:
         return any(subject in text for subject in self.subjects for text in texts)
 
 
-def _directory(paths: LabPaths | None = None) -> Path:
-    return (paths or LabPaths.from_environment()).home / "incidents"
+def _directory(paths: LabPaths) -> Path:
+    return paths.home / "incidents"
 
 
-def read_incident(name: str, paths: LabPaths | None = None) -> IncidentRecord | None:
+def read_incident(name: str, paths: LabPaths) -> IncidentRecord | None:
     """Return an incident's record, or None if it is missing or damaged. Raises Conflict."""
     path = _directory(paths) / f"{name}.json"
     try:
@@ -71,22 +71,19 @@ def read_incident(name: str, paths: LabPaths | None = None) -> IncidentRecord | 
         return None
 
 
-def save_incident(record: IncidentRecord, paths: LabPaths | None = None) -> None:
+def save_incident(record: IncidentRecord, paths: LabPaths) -> None:
     """Store a record. Raises OSError."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     _directory(paths).mkdir(parents=True, exist_ok=True)
     replace_file(_directory(paths) / f"{record.name}.json", json.dumps(asdict(record)))
 
 
-def recorded_variants(paths: LabPaths | None = None) -> dict[str, VariantRecord]:
+def recorded_variants(paths: LabPaths) -> dict[str, VariantRecord]:
     """Return the variant of each incident in the lab, by the incident's name."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     return {record.name: record.variant for record in _records(paths)}
 
 
-def unsolved_incidents(paths: LabPaths | None = None) -> list[IncidentRecord]:
+def unsolved_incidents(paths: LabPaths) -> list[IncidentRecord]:
     """Return the incidents that no Check has found repaired."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     return [record for record in _records(paths) if not record.is_solved]
 
 
@@ -95,13 +92,12 @@ def built_incidents(paths: LabPaths) -> list[IncidentRecord]:
     return [record for record in _records(paths) if record.is_built]
 
 
-def saved_at(record: IncidentRecord, paths: LabPaths | None = None) -> float:
+def saved_at(record: IncidentRecord, paths: LabPaths) -> float:
     """Return the Unix time at which a record was last stored. Raises OSError."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     return (_directory(paths) / f"{record.name}.json").stat().st_mtime
 
 
-def _records(paths: LabPaths | None = None) -> list[IncidentRecord]:
+def _records(paths: LabPaths) -> list[IncidentRecord]:
     files = sorted(_directory(paths).glob("*.json"))
     records = (read_incident(file.stem, paths) for file in files)
     return [record for record in records if record]

@@ -126,13 +126,9 @@ def lab_at(paths: LabPaths) -> LessonLab | None:
         return LessonLab("", paths, own, paths.home)
 
 
-def current_lab() -> LessonLab | None:  # AMBIENT
-    return lab_at(LabPaths.from_environment())
-
-
-def all_labs(paths: LabPaths | None = None) -> list[LessonLab]:
+def all_labs(paths: LabPaths) -> list[LessonLab]:
     """Return the labs of all lessons of the learner who has the lab `paths`, by name."""
-    own = (paths or LabPaths.from_environment()).own
+    own = paths.own
     records = sorted(own.lessons.glob(f"*/{LESSON_RECORD}"))
     return [lab for record in records if (lab := lab_at(own.lesson(record.parent.name)))]
 
@@ -142,12 +138,11 @@ def lab_name(owner: str) -> str:
     return "".join(c if c.isascii() and c.isalnum() else "-" for c in owner)[:64]
 
 
-def lab_of(owner: str, notebook_directory: Path, paths: LabPaths | None = None) -> LessonLab:
+def lab_of(owner: str, notebook_directory: Path, paths: LabPaths) -> LessonLab:
     """Return the lab of an owner such as `chapter:05`, and record it on first use.
 
     If `paths` is a temporary lab for this owner, that is the result. Raises LabkitError.
     """
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     owner = PRACTICE if owner.startswith("drill:") else owner
     selected = lab_at(paths)
     if selected and selected.is_temporary and selected.owner == owner:

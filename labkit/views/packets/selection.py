@@ -16,7 +16,7 @@ def is_request_target(word: str) -> bool:
 
 def send_request(client: LabClient, word: str) -> str:
     """Send a request to what `word` names, and return the ID of its capture. Raises LabkitError."""
-    with Facts(lab=client) as facts:
+    with Facts(client.selection, lab=client) as facts:
         for subject in docker_subjects(facts, word):
             if subject.is_live:
                 body = {"id": subject.containers[0].id, "port": port_in(word)}

@@ -32,23 +32,22 @@ Topics: {", ".join(TOPICS[:6])},
 )
 
 
-def main(argv: Sequence[str]) -> int:
+def main(argv: Sequence[str], selection: Selection) -> int:
     """Run `labkit source`."""
-    return run(argv, TerminalSurface(), "labkit source", Selection.from_environment())
+    return run(argv, TerminalSurface(), "labkit source", selection)
 
 
 def run(
     args: Sequence[str],
     surface: Surface,
     program: str,
-    selection: Selection | None = None,  # AMBIENT
+    selection: Selection,
 ) -> int:
     """Run the command under the name `program`. Raises LabkitError."""
     line = parse_command_line(program, TABLE, args, surface)
     if line is None:
         return 0
     flags, operands = line
-    selection = selection or Selection.from_environment()  # AMBIENT
     if not selection.help.allows(Help.GENERAL):
         raise Conflict(
             f"{program} is not available during an exam", hint="run it again after the exam"

@@ -14,13 +14,12 @@ from labkit.views.source.steps import STEPS, spoiler_warning
 
 def panel_listings(
     names: Iterable[str],
-    policy: HelpPolicy | None = None,  # AMBIENT
+    policy: HelpPolicy,
 ) -> dict[str, JsonDict]:
     """Return the listings of these steps by name, or none during an exam.
 
     They travel with the view, so that they open while the kernel is busy or gone.
     """
-    policy = policy or Selection.from_environment().help  # AMBIENT
     if not policy.allows(Help.GENERAL):
         return {}
     listings = {}

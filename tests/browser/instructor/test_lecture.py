@@ -4,6 +4,7 @@ from contextlib import chdir
 
 import pytest
 
+from labkit.client.selection import Selection
 from labkit.instructor.authoring.course.cli import main
 from tests.browser.conftest import running_lab
 
@@ -18,7 +19,7 @@ def lab():
 def test_a_question_comes_before_its_live_answer(lab, notebook):
     with chdir(lab.folder):
         for line in ("new .", "add chapter 30-a", "lecture 30"):
-            main(line.split())
+            main(line.split(), selection=Selection.from_environment())
     page = notebook("lectures/30-a.ipynb", lab.folder / "lectures/30-a.ipynb").page
     shown = page.locator(".jp-deck-mod-visible")
     page.get_by_title("Toggle Deck").first.click()

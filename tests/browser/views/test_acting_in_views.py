@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 
 from labkit.base.lab.paths import LabPaths
 from labkit.client import LabClient
+from labkit.client.selection import Selection
 from labkit.client.shutdown import take_down
 from labkit.records.labs.labs import all_labs
 from tests.browser.conftest import running_lab
@@ -33,7 +34,7 @@ def lab(course):
 
 def faults(lab, name):
     paths = LabPaths(lab.home, lab.run).lesson(name)
-    log = LabClient(f"unix://{paths.lab_socket}").json("GET", "/v1/chaos")["log"]
+    log = LabClient(Selection(paths)).json("GET", "/v1/chaos")["log"]
     return [entry["action"] for entry in log]
 
 

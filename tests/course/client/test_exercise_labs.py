@@ -165,7 +165,7 @@ def test_an_exercise_without_the_begin_line_has_its_own_lab(course, own_lab, tmp
     path.write_text(without_begin(path))
     with closing(open_notebook(path)) as kernel:
         kernel.run("%docker volume create mine", "added")
-        assert [lab.name for lab in all_labs()] == ["exercise-07"]
+        assert [lab.name for lab in all_labs(LabPaths.from_environment())] == ["exercise-07"]
         assert lesson_workloads(LabPaths.from_environment(), course, path)["name"] == "exercise-07"
         assert "lab is empty" in kernel.run("%lab again", "added").text
         assert not kernel.run("%docker volume ls -q", "added").text.strip()
@@ -184,7 +184,7 @@ def test_a_learners_notebook_beside_an_exercise_uses_the_personal_lab(course, ow
         kernel.run(
             "%load_ext labkit\n%docker --context default create --name mine busybox", "added"
         )
-    assert (objects(own_lab), all_labs()) == ({"/mine"}, [])
+    assert (objects(own_lab), all_labs(LabPaths.from_environment())) == ({"/mine"}, [])
 
 
 def test_an_exercise_that_was_begun_in_the_personal_lab_goes_on_there(course, own_lab, monkeypatch):
@@ -221,7 +221,7 @@ def test_nbclient_starts_empty_and_leaves_the_learners_work_alone(course, own_la
     run_unattended(ROOT / "notebooks/07-volumes.ipynb", course / "notebooks", cell_count=22)
     assert contents() == before
     assert objects(own_lab) == set()
-    assert wait_until(lambda: not all_labs(), 60, every_s=0.2)
+    assert wait_until(lambda: not all_labs(LabPaths.from_environment()), 60, every_s=0.2)
 
 
 @pytest.mark.id_range

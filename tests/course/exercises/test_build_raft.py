@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from labkit.client.selection import Selection
 from labkit.grading.handin.instant import local_world, run_checks
 from labkit.lessons.checks.report import Report
 from tests.unit.practice.raft.answers import EXERCISE, MISTAKES, SOLUTIONS, edited, model
@@ -25,7 +26,9 @@ def directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def check(source: str, stage: int | None = None, encoding: str = "utf-8") -> Report:
     Path("myraft.py").write_text(source, encoding)
-    return run_checks(EXERCISE, local_world(EXERCISE.name), stage=stage)
+    return run_checks(
+        EXERCISE, local_world(EXERCISE.name, selection=Selection.from_environment()), stage=stage
+    )
 
 
 @pytest.mark.parametrize("path", SOLUTIONS, ids=lambda path: path.stem)

@@ -9,6 +9,7 @@ from xml.etree import ElementTree
 import pytest
 
 from labkit.base.polling import wait_until
+from labkit.client.selection import Selection
 from labkit.grading.handin.instant import local_world, run_checks
 from labkit.practice.scheduler import program, trial_cluster
 from labkit.practice.scheduler.scenarios import SCENARIOS
@@ -40,7 +41,7 @@ def world(cluster, tmp_path, monkeypatch):
     monkeypatch.setenv("DOCKER_HOST", f"unix://{cluster.docker_socket}")
     monkeypatch.chdir(tmp_path)
     Path(FILE).write_text(MODEL)
-    return local_world(FOLDER.name)
+    return local_world(FOLDER.name, selection=Selection.from_environment())
 
 
 def plant(name):

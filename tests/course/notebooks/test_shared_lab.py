@@ -16,6 +16,7 @@ from nbclient import NotebookClient
 from labkit.base.lab.paths import LabPaths
 from labkit.client import ownership
 from labkit.client.ownership import record, removal
+from labkit.client.selection import Selection
 from labkit.records.course.markup import read_marks
 from tests.course.conftest import ROOT, need_images, over_unix_sockets, remove_everything
 from tests.support.learners.decoys import Decoys, lab_api, names_in
@@ -35,8 +36,8 @@ def decoys(private_lab: LabPaths, monkeypatch: pytest.MonkeyPatch) -> Iterator[D
     decoys.remove()
     if lab_api("GET", "/v1/inventory")["cluster"]:
         lab_api("DELETE", "/v1/kube")
-    for owner in record.owners():
-        ownership.remove(owner)
+    for owner in record.owners(LabPaths.from_environment()):
+        ownership.remove(owner, selection=Selection.from_environment())
     remove_everything(private_lab)
 
 
@@ -102,7 +103,9 @@ def test_a_chapter_runs_beside_the_learners_work(
     for start, end in pairwise([0, *starts[1:], len(cells)]):  # each part in a new kernel
         run(cells[start:end], tmp_path, work_in_a_terminal)
     assert decoys.changed() == []
-    left = {entry.kind for entry in removal.existing(f"chapter:{number}")}
+    left = {
+        entry.kind for entry in removal.existing(f"chapter:{number}", Selection.from_environment())
+    }
     assert left <= {"swarm", "cluster", "node", "membership"}  # they hold a decoy
     files = [path for path in tmp_path.rglob("*") if path.is_file()]
     assert [path for path in files if path.read_bytes() != b"mine"] == []

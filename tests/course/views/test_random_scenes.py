@@ -18,6 +18,7 @@ from pathlib import Path, PurePosixPath
 import pytest
 
 from labkit.client import Client, LabClient
+from labkit.client.selection import Selection
 from labkit.commands import docker_cli
 from labkit.commands.surface import BufferSurface
 from labkit.views import render_static
@@ -39,7 +40,7 @@ pytestmark = [pytest.mark.namespaces, pytest.mark.busybox, pytest.mark.clean_hom
 @pytest.fixture
 def api(private_lab):
     remove_everything(private_lab)
-    with closing(LabClient()) as client:
+    with closing(LabClient(Selection.from_environment())) as client:
         yield client
     remove_everything(private_lab)
 
@@ -52,7 +53,7 @@ def chance():
 
 def docker(line, *more, stdin=""):
     surface = BufferSurface(stdin=io.BytesIO(stdin.encode()))
-    with closing(Client()) as client:
+    with closing(Client(Selection.from_environment())) as client:
         code = docker_cli.main([*line.split(), *more], client=client, surface=surface, cwd=Path())
     assert code == 0, surface.stderr
     return surface.stdout.strip()

@@ -23,6 +23,7 @@ import pytest
 
 from labkit.base.errors import LabkitError
 from labkit.client import LabClient
+from labkit.client.selection import Selection
 from labkit.views import VIEWS, make_view
 from labkit.views.choice import choose_view
 from tests.course.conftest import temporary_lab
@@ -261,7 +262,7 @@ CHECKS = {"namespaces": check_namespaces, "layers": check_layers, "mounts": chec
 @pytest.fixture
 def scenes(tmp_path, monkeypatch):
     monkeypatch.setenv("LABKIT_OFFLINE", "images")
-    with temporary_lab(), contextlib.closing(LabClient()) as api:
+    with temporary_lab(), contextlib.closing(LabClient(Selection.from_environment())) as api:
         scenes = Scenes(api, tmp_path)
         scenes.run("docker build -q -t site:1 -", IMAGE)
         yield scenes

@@ -14,6 +14,7 @@ import pytest
 from labkit.base.polling import wait_until
 from labkit.client.diagnosis.diagnose import diagnose
 from labkit.client.diagnosis.model import parse_destination
+from labkit.client.selection import Selection
 from labkit.views.connection.picture import describe
 
 RUN = "docker run -d --init --stop-timeout 0 --name"
@@ -307,7 +308,7 @@ def mismatch(case: str) -> str:
     source, destination, *host = question.split()
     namespace, _, source = source.rpartition(":")
     to = parse_destination(destination)._replace(host_header="".join(host))
-    result = diagnose(source, to, namespace=namespace)
+    result = diagnose(source, to, namespace=namespace, selection=Selection.from_environment())
     decisive = result.failure or result.hops[-1]
     actual = {"ok": "-", "unknown": "?", "failed": decisive.name}[decisive.status]
     is_right = (

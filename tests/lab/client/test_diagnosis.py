@@ -77,7 +77,9 @@ def test_a_compose_service_without_a_container_is_found_in_its_file(lab: Lab) ->
     Path("compose.yaml").write_text(cases.COMPOSE)
     run(lab, "compose -p store up -d till")
     check(cases.COMPOSE_CASES, {}, 3)
-    assert "Compose" not in str(failure_of("till", "absent:80"))
+    assert "Compose" not in str(
+        failure_of("till", "absent:80", selection=Selection.from_environment())
+    )
     Path("compose.yaml").write_text("services: [")
     check("till absent:80 | name | only once it is started", {}, 3)
 
@@ -95,7 +97,7 @@ def test_a_compose_service_without_a_container_is_found_in_its_file(lab: Lab) ->
     ],
 )
 def test_advice_comes_from_the_state(command: str, output: str, advice: str | None) -> None:
-    client, line = Client(), f"exec client {command}"
+    client, line = Client(Selection.from_environment()), f"exec client {command}"
     text = advise_on_docker(line, tuple(line.split()), output, lambda: client)
     client.close()
     assert advice in str(text) if advice else text is None
@@ -129,7 +131,10 @@ def test_connections_in_a_swarm(lab: Lab) -> None:
     run(lab, cases.SWARM)
     nodes = lab.request("GET", "/v1/diagnosis/nodes", lab=True)[1]["nodes"]
     check(cases.SWARM_CASES, {name: row["address"] for name, row in nodes.items()})
-    hops = {hop.name: hop for hop in diagnose("caller", "idle:80").hops}
+    hops = {
+        hop.name: hop
+        for hop in diagnose("caller", "idle:80", selection=Selection.from_environment()).hops
+    }
     assert "only once a task runs" in hops["name"].finding
     assert hops["tasks"].command.startswith("docker --context manager-1 service ps")
     run(lab, "chaos partition worker-1")
@@ -163,7 +168,13 @@ def pods(lab: Lab) -> dict[str, str]:
 def test_connections_between_pods(lab: Lab, pods: dict[str, str]) -> None:
     check(cases.KUBERNETES_CASES, pods)
     for source in ("visitor", "mute"):
-        [lookup] = [hop for hop in diagnose(source, "remote.prod:80").hops if hop.name == "name"]
+        [lookup] = [
+            hop
+            for hop in diagnose(
+                source, "remote.prod:80", selection=Selection.from_environment()
+            ).hops
+            if hop.name == "name"
+        ]
         assert lookup.finding.split()[-1] in run(lab, lookup.command)
 
 
@@ -181,7 +192,7 @@ def assert_shows_the_application(view: str, *words: str) -> None:
         )
 
     expected: list[Any] = [("cart", "cache"), ("checkout", "payments"), ("shipping", "databse")]
-    with closing(LabClient()) as client:
+    with closing(LabClient(Selection.from_environment())) as client:
         assert wait_until(lambda: faults() == expected, 40, every_s=1), faults()
         svg = render_static(view, client, words)[0]
     assert all(f">{name}</text>" in svg for name in cases.CALLS)
@@ -225,5 +236,5 @@ def test_a_failure_mark_stays_while_the_pod_has_the_old_variable(lab: Lab) -> No
     run(lab, "kubectl create configmap urls --from-literal SHOP_URL=http://shop:81")
     apply(lab, [pod], "condition=ready pod/stale")
     run(lab, """kubectl patch configmap urls -p '{"data": {"SHOP_URL": "http://shop"}}'""")
-    with closing(LabClient()) as client:
+    with closing(LabClient(Selection.from_environment())) as client:
         assert "✗ stale → http://shop:81" in render_static("compose", client, ["-n", "default"])[1]

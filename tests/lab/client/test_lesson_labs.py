@@ -21,6 +21,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client import LabClient, is_daemon_running
 from labkit.client.lesson_labs import discard, hold, release, use
+from labkit.client.selection import Selection
 from labkit.client.shutdown import take_down
 from labkit.client.spawn import daemon_environment
 from labkit.client.trash import notice
@@ -56,7 +57,7 @@ def no_room(monkeypatch):
 
 
 def enter(own, number):
-    lab = lab_of(f"chapter:{number:02}", own.home.parent)
+    lab = lab_of(f"chapter:{number:02}", own.home.parent, LabPaths.from_environment())
     use(lab)
     return lab
 
@@ -150,14 +151,14 @@ def test_without_room_a_polled_lab_stops_but_no_busy_or_open_one_and_no_drill(ow
     busy = enter(own, 1)
     hold(busy)
     idle, previous = enter(own, 2), enter(own, 3)
-    use(current := lab_of("practice", own.home.parent))
+    use(current := lab_of("practice", own.home.parent, LabPaths.from_environment()))
     assert wait_until(lambda: not is_daemon_running(idle.paths), 60, every_s=0.1)
     time.sleep(1)
     status = json.loads(run(current.paths, "status --json"))
     running = [lab["name"] for lab in status["labs"] if lab["running"]]
     assert running == [busy.name, previous.name, current.name]
     run(current.paths, "down")
-    assert not any(is_daemon_running(lab.paths) for lab in all_labs())
+    assert not any(is_daemon_running(lab.paths) for lab in all_labs(LabPaths.from_environment()))
 
 
 def test_a_finished_chapter_stops_when_the_learner_goes_on_and_resumes_with_them(own):
@@ -165,7 +166,9 @@ def test_a_finished_chapter_stops_when_the_learner_goes_on_and_resumes_with_them
     run(finished.paths, "docker run -d --init --name web busybox sleep 1d")
     ChapterJournal(can_stop=False).write(journal_path(unfinished.owner, unfinished.paths))
     ChapterJournal(can_stop=True).write(journal_path(finished.owner, finished.paths))
-    use(lab_of("practice", own.home.parent))  # a drill beside a lesson leaves that lesson open
+    use(
+        lab_of("practice", own.home.parent, LabPaths.from_environment())
+    )  # a drill beside a lesson leaves that lesson open
     time.sleep(4)
     assert is_daemon_running(finished.paths)
     enter(own, 3)
@@ -325,7 +328,7 @@ def test_nothing_crosses_a_partition_while_a_lab_resumes(own, option):
     lab = enter(own, 1)
 
     def managers():
-        with closing(LabClient(f"unix://{lab.paths.lab_socket}")) as client:
+        with closing(LabClient(Selection(lab.paths))) as client:
             return {row["name"]: row for row in client.json("GET", "/v1/raft")}
 
     def leader(but=""):

@@ -13,11 +13,14 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import Forbidden, Unavailable
+from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client import LabClient, ownership
 from labkit.client.ownership import helm, lab_objects
 from labkit.client.ownership.lab_guard import LabGuard
+from labkit.client.selection import Selection
 from tests.lab.conftest import Lab, private_lab
+from tests.support.acting import acting_for
 from tests.support.learners.decoys import succeed as learner
 from tests.support.learners.decoys import terminal as run
 from tests.support.learners.writes import Writes, restore_all, trash
@@ -46,19 +49,19 @@ def in_lab(lab: Lab, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
 
 
 def chapter(line: str, stdin: str = "", step: str = "a") -> str:
-    with ownership.acting_for(CHAPTER, step):
+    with acting_for(CHAPTER, step):
         return learner(line, stdin)
 
 
 def assert_refused(line: str, stdin: str = "") -> None:
-    with ownership.acting_for(CHAPTER):
+    with acting_for(CHAPTER):
         code, output = run(line, stdin)
     assert code != 0, line
     assert "chapter 07 did not create" in output
 
 
 def lab_api(method: str, path: str, body: object = None, owner: str | None = None):
-    with closing(LabClient(timeout_s=None)) as client, ownership.acting_for(owner):
+    with acting_for(owner) as selection, closing(LabClient(selection, timeout_s=None)) as client:
         return client.json(method, path, body)
 
 
@@ -74,7 +77,7 @@ def engine_state() -> list[str]:
 
 
 def remove_cleanly() -> None:
-    result = ownership.remove(CHAPTER)
+    result = ownership.remove(CHAPTER, selection=Selection.from_environment())
     assert (result.kept, result.failed) == ([], [])
 
 
@@ -89,7 +92,7 @@ def test_an_owner_removes_everything_that_it_created_on_an_engine() -> None:
     chapter("docker build -t shop -", "FROM busybox\nENV A=1\n")
     chapter("docker build -t shop -", "FROM busybox\nENV A=2\n")
     chapter("docker build -q -", "FROM busybox\nENV A=3\n")
-    with ownership.acting_for(CHAPTER):
+    with acting_for(CHAPTER):
         assert run("docker build -", "FROM busybox\nENV A=4\nRUN false\n")[0]
         assert run("docker build -q -", "FROM busybox\nRUN false\n")[0]
     chapter("docker commit web snapshot")
@@ -99,7 +102,7 @@ def test_an_owner_removes_everything_that_it_created_on_an_engine() -> None:
     chapter("docker load -i shop.tar")
     remove_cleanly()
     assert engine_state() == before
-    assert ownership.entries(CHAPTER) == []
+    assert ownership.entries(CHAPTER, LabPaths.from_environment()) == []
 
 
 @pytest.mark.long
@@ -121,8 +124,14 @@ def test_the_learners_objects_survive_under_a_chapters_names_and_labels() -> Non
     ):
         assert_refused(f"docker {line}")
     names = {"containers": ["shop", "free"], "volumes": ["thesis"], "images": ["base"]}
-    assert ownership.conflicts(CHAPTER, names) == {"container shop": None, "volume thesis": None}
-    assert ownership.conflicts("chapter:08", names)["image base:latest"] == CHAPTER
+    assert ownership.conflicts(CHAPTER, names, Selection.from_environment()) == {
+        "container shop": None,
+        "volume thesis": None,
+    }
+    assert (
+        ownership.conflicts("chapter:08", names, Selection.from_environment())["image base:latest"]
+        == CHAPTER
+    )
     before = engine_state()
     chapter("docker network create unused")
     chapter("docker create -v scratch:/a busybox")
@@ -140,16 +149,24 @@ def test_the_learners_objects_survive_under_a_chapters_names_and_labels() -> Non
 def test_a_step_is_removed_alone_and_what_the_learner_uses_is_kept() -> None:
     chapter("docker build -t shop -", "FROM busybox\nENV A=1\n")
     chapter("docker network create back")
-    first, state = learner("docker images -q shop"), ownership.fingerprint(CHAPTER)
+    first, state = (
+        learner("docker images -q shop"),
+        ownership.fingerprint(CHAPTER, Selection.from_environment()),
+    )
     chapter("docker build -t shop -", "FROM busybox\nENV A=2\n", step="b")
     chapter(f"docker run -d --name web {SLEEP}", step="b")
-    running = ownership.fingerprint(CHAPTER)
+    running = ownership.fingerprint(CHAPTER, Selection.from_environment())
     learner("docker network connect back web")
-    assert len({state, running, ownership.fingerprint(CHAPTER)}) == 3
-    ownership.remove(CHAPTER, "b")
-    assert (learner("docker images -q shop"), ownership.fingerprint(CHAPTER)) == (first, state)
+    assert len({state, running, ownership.fingerprint(CHAPTER, Selection.from_environment())}) == 3
+    ownership.remove(CHAPTER, "b", selection=Selection.from_environment())
+    assert (
+        learner("docker images -q shop"),
+        ownership.fingerprint(CHAPTER, Selection.from_environment()),
+    ) == (first, state)
     learner("docker create --name mine --network back busybox")
-    assert ownership.remove(CHAPTER).kept == ["kept network back: it holds container mine"]
+    assert ownership.remove(CHAPTER, selection=Selection.from_environment()).kept == [
+        "kept network back: it holds container mine"
+    ]
     learner("docker rm mine")
     remove_cleanly()
 
@@ -163,12 +180,14 @@ def test_a_swarm_goes_only_if_it_holds_nothing_of_the_learners() -> None:
         "--mode global --stop-grace-period 0s busybox sleep 1d"
     )
     chapter("docker on manager-1 build -t shared -", "FROM busybox\nENV A=5\n", step="build")
-    ownership.remove(CHAPTER, "build")
+    ownership.remove(CHAPTER, "build", selection=Selection.from_environment())
     assert "shared" not in learner("docker on manager-1 images")
     chapter("docker on manager-1 build -t shared -", "FROM busybox\nENV A=6\n")
     learner("docker on manager-1 secret create mine -", "text")
     assert_refused("docker on manager-1 secret rm mine")
-    assert ownership.remove(CHAPTER).kept == ["kept the swarm: it holds secret mine"]
+    assert ownership.remove(CHAPTER, selection=Selection.from_environment()).kept == [
+        "kept the swarm: it holds secret mine"
+    ]
     assert learner("docker on manager-1 service ls -q") == ""
     learner("docker on manager-1 secret rm mine")
     remove_cleanly()
@@ -182,8 +201,10 @@ def test_a_swarm_goes_only_if_it_holds_nothing_of_the_learners() -> None:
     ):
         with pytest.raises(Forbidden):
             lab_api(method, path, body, CHAPTER)
-    assert ownership.conflicts(CHAPTER, {"swarm": True}) == {"the swarm": None}
-    ownership.remove("chapter:12")
+    assert ownership.conflicts(CHAPTER, {"swarm": True}, Selection.from_environment()) == {
+        "the swarm": None
+    }
+    ownership.remove("chapter:12", selection=Selection.from_environment())
     lab_api("DELETE", "/v1/swarm")
 
 
@@ -200,7 +221,9 @@ def test_nodes_whose_creation_was_interrupted_are_the_chapters(
     monkeypatch.setattr(LabGuard, "_create", interrupt_and_create)
     with pytest.raises(KeyboardInterrupt):
         lab_api("POST", "/v1/swarm", {"managers": 1, "workers": 0, "clock": "fast"}, CHAPTER)
-    assert ownership.conflicts("chapter:08", {"swarm": True}) == {"the swarm": CHAPTER}
+    assert ownership.conflicts("chapter:08", {"swarm": True}, Selection.from_environment()) == {
+        "the swarm": CHAPTER
+    }
     remove_cleanly()
     assert lab_api("GET", "/v1/inventory")["nodes"] == {}
 
@@ -209,7 +232,9 @@ def test_a_swarm_that_was_formed_by_hand_is_removed_with_its_nodes() -> None:
     lab_api("POST", "/v1/nodes", {"names": ["alpha"]}, CHAPTER)
     join = chapter("docker swarm init").split("docker ")[1].splitlines()[0]
     chapter(f"docker on alpha {join}")
-    assert ownership.conflicts("chapter:08", {"swarm": True}) == {"the swarm": CHAPTER}
+    assert ownership.conflicts("chapter:08", {"swarm": True}, Selection.from_environment()) == {
+        "the swarm": CHAPTER
+    }
     chapter("docker network create -d overlay back")
     chapter(
         "docker service create --name web --mode global --network back "
@@ -243,20 +268,31 @@ def test_a_cluster_and_a_namespace_go_only_if_they_hold_nothing_of_the_learners(
     chapter("kubectl create deployment web --image busybox -- sleep 1d")
     chapter("kubectl apply --server-side -f -", STATEFUL_SET)
     assert wait_until(lambda: learner("kubectl get pods,pv -o name").count("/") == 3, 60)
-    assert ownership.conflicts(CHAPTER, {"objects": ["persistentvolumeclaims/data-db-0"]}) == {}
+    assert (
+        ownership.conflicts(
+            CHAPTER, {"objects": ["persistentvolumeclaims/data-db-0"]}, Selection.from_environment()
+        )
+        == {}
+    )
     chapter("kubectl label pods -l app=web --overwrite app=released")
     learner("kubectl create configmap mine -n shop")
     assert_refused("kubectl delete configmap mine -n shop")
     assert_refused("kubectl delete namespace shop")
-    result = ownership.remove(CHAPTER, restoring=True)
+    result = ownership.remove(CHAPTER, restoring=True, selection=Selection.from_environment())
     assert result.kept == ["kept namespace/shop: it holds configmap/mine in namespace shop"]
     assert learner("kubectl get deploy,rs,sts,pods,pvc,pv -o name") == ""
-    assert ownership.remove(CHAPTER).kept[0].startswith("kept the cluster: it holds configmap/mine")
+    assert (
+        ownership.remove(CHAPTER, selection=Selection.from_environment())
+        .kept[0]
+        .startswith("kept the cluster: it holds configmap/mine")
+    )
     learner("kubectl delete configmap mine -n shop")
-    ownership.remove(CHAPTER, restoring=True)
+    ownership.remove(CHAPTER, restoring=True, selection=Selection.from_environment())
     assert lab_api("GET", "/v1/inventory")["cluster"] == cluster
     chapter("kubectl cordon kube-1")
-    assert ownership.remove(CHAPTER, restoring=True).kept == []
+    assert (
+        ownership.remove(CHAPTER, restoring=True, selection=Selection.from_environment()).kept == []
+    )
     assert lab_api("GET", "/v1/kube")["state"] == "absent"
 
     lab_api("POST", "/v1/kube", {})
@@ -275,7 +311,7 @@ def test_a_volumes_data_goes_to_the_trash_unless_the_learner_removes_it(capsys) 
     for name in ("orders", "removed", "pruned", "typed"):
         chapter(f"docker run --rm -v {name}:/a {write}")
     chapter("docker create -v orders:/a -v empty:/b busybox")
-    with ownership.acting_for(CHAPTER):
+    with acting_for(CHAPTER):
         assert "in use" in run("docker volume rm orders")[1]
     learner("docker volume rm typed")
     assert capsys.readouterr().out == ""
@@ -302,7 +338,7 @@ def test_a_node_is_kept_if_it_holds_the_learners_work_or_cannot_be_inspected(mon
     learner("docker on beta volume create thesis")
     learner("docker on beta build -t mine -", "FROM busybox\nENV ON=beta\n")
     lab_api("POST", "/v1/chaos", {"action": "kill", "nodes": ["beta"]}, CHAPTER)
-    assert ownership.remove(CHAPTER).kept == [
+    assert ownership.remove(CHAPTER, selection=Selection.from_environment()).kept == [
         "kept node beta: it holds volume thesis on beta, image mine:latest on beta"
     ]
     assert "alpha" not in trash().stdout  # nothing was written there
@@ -310,7 +346,10 @@ def test_a_node_is_kept_if_it_holds_the_learners_work_or_cannot_be_inspected(mon
     learner("docker on beta rmi mine")
     with monkeypatch.context() as patch:
         patch.setattr(lab_objects.Lab, "_start", unavailable)
-        assert "cannot be inspected" in ownership.remove(CHAPTER).kept[0]
+        assert (
+            "cannot be inspected"
+            in ownership.remove(CHAPTER, selection=Selection.from_environment()).kept[0]
+        )
     remove_cleanly()
     assert lab_api("GET", "/v1/inventory")["nodes"] == {}
     assert writes.lost() == []
@@ -326,15 +365,21 @@ def test_a_cluster_is_kept_for_an_object_in_kube_system_and_while_it_is_down(mon
     chapter("kubectl cordon kube-1")
     learner("kubectl create configmap mine -n kube-system")
     assert_refused("kubectl delete configmap mine -n kube-system")
-    assert ownership.remove(CHAPTER).kept == [
+    assert ownership.remove(CHAPTER, selection=Selection.from_environment()).kept == [
         "kept the cluster: it holds configmap/mine in namespace kube-system"
     ]
     with monkeypatch.context() as patch:
         patch.setattr(lab_objects, "_RECOVERY_TIMEOUT_S", 0.1)
         patch.setattr("labkit.client.ownership.kube_objects.Cluster.everything", unavailable)
-        assert "cannot be listed" in ownership.remove(CHAPTER).kept[0]
+        assert (
+            "cannot be listed"
+            in ownership.remove(CHAPTER, selection=Selection.from_environment()).kept[0]
+        )
     lab_api("POST", "/v1/kube/stop", {})
-    assert "cannot be listed" in ownership.remove(CHAPTER).kept[0]
+    assert (
+        "cannot be listed"
+        in ownership.remove(CHAPTER, selection=Selection.from_environment()).kept[0]
+    )
     assert lab_api("GET", "/v1/inventory")["running"] == []
     lab_api("DELETE", "/v1/kube")
     remove_cleanly()
@@ -344,7 +389,9 @@ def test_a_swarm_without_a_quorum_is_not_taken_for_empty() -> None:
     lab_api("POST", "/v1/swarm", {"managers": 2, "clock": "fast"}, CHAPTER)
     learner("docker on manager-1 secret create mine -", "text")
     lab_api("POST", "/v1/chaos", {"action": "kill", "nodes": ["leader"]}, CHAPTER)
-    assert ownership.remove(CHAPTER).kept == ["kept the swarm: it holds secret mine"]
+    assert ownership.remove(CHAPTER, selection=Selection.from_environment()).kept == [
+        "kept the swarm: it holds secret mine"
+    ]
     learner("docker on manager-1 secret rm mine")
     lab_api("POST", "/v1/chaos", {"action": "partition", "nodes": ["leader"]}, CHAPTER)
     remove_cleanly()
@@ -357,7 +404,12 @@ def test_a_claims_data_goes_to_the_trash() -> None:
     for restoring in (True, False):
         chapter("kubectl apply -f -", STATEFUL_SET.replace("1d]", mount))
         assert wait_until(lambda: run("kubectl exec db-0 -- touch /a/mine")[0] == 0, 60)
-        assert ownership.remove(CHAPTER, restoring=restoring).failed == []
+        assert (
+            ownership.remove(
+                CHAPTER, restoring=restoring, selection=Selection.from_environment()
+            ).failed
+            == []
+        )
         assert restore_all() == ["data-db-0-restored"]
         assert learner("docker run --rm -v data-db-0-restored:/a busybox ls /a") == "mine\n"
         learner("docker volume rm data-db-0-restored")
@@ -383,7 +435,7 @@ def test_helms_releases_are_recorded_and_the_learners_are_refused(capsys) -> Non
     )
     lab_api("POST", "/v1/kube", {})
     assert helm.main(["install", "mine", "./chart"]) == 0
-    with ownership.acting_for(CHAPTER):
+    with acting_for(CHAPTER):
         assert helm.main(["install", "berlin", "./chart"]) == 0
         assert helm.main(["upgrade", "berlin", "./chart"]) == 0
         assert helm.main(["uninstall", "mine"]) == 1

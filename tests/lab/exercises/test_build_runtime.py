@@ -14,6 +14,7 @@ import pytest
 from labkit.base.polling import wait_until
 from labkit.checks import CheckResult, evaluate, load_checks
 from labkit.client import LabClient
+from labkit.client.selection import Selection
 from labkit.lessons.checks.checklist import row_of
 from labkit.lessons.checks.testbed import open_testbed
 from labkit.records.course.notebook_file import read_notebook
@@ -173,7 +174,7 @@ def test_the_view_compares_the_learners_container_with_its_testbed(
         pid = testbed.start(["sh", "-c", "mydocker run --name mine --ip 10.77.0.9 base:1 sleep 99"])
         job = testbed.wait(pid, command="sleep 99")
         assert job.state == "started", job.output
-        with closing(LabClient(f"unix://{lab.paths.lab_socket}")) as client:
+        with closing(LabClient(Selection(lab.paths))) as client:
             drawing, text = picture(client, [])
     assert "Container by mydocker.py" in drawing
     assert "What the testbed sees" in drawing

@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from labkit.client.selection import Selection
 from labkit.instructor.gradebook.grade_cli import main
 from tests.lab.grading.conftest import namespaces_missing
 
@@ -76,7 +77,10 @@ def fingerprints(top: Path) -> dict[str, tuple[str, float, int]]:
 
 
 def run(exercise: Path, submissions: Path, out: Path, *more: str) -> int:
-    return main([str(exercise), "--submissions", str(submissions), "--out", str(out), *more])
+    return main(
+        [str(exercise), "--submissions", str(submissions), "--out", str(out), *more],
+        Selection.from_environment(),
+    )
 
 
 def test_cells_earn_nothing_if_only_files_are_graded(exercise: Path, tmp_path: Path) -> None:
@@ -376,8 +380,10 @@ def test_the_sample_class_is_graded_and_shown(tmp_path, monkeypatch):
     pages = []
     monkeypatch.setenv("DISPLAY", ":0")
     monkeypatch.setattr("webbrowser.open_new_tab", pages.append)
-    assert main(["--sample", "--out", str(tmp_path)]) == 2  # it holds other files
-    assert main(["--sample", "--out", str(tmp_path / "new")]) == 0
+    assert (
+        main(["--sample", "--out", str(tmp_path)], Selection.from_environment()) == 2
+    )  # it holds other files
+    assert main(["--sample", "--out", str(tmp_path / "new")], Selection.from_environment()) == 0
     table = (tmp_path / "new/grades/grades.csv").read_text("utf-8-sig").splitlines()
     assert [row["score"] for row in csv.DictReader(table)] == ["0", "2", "2", "2", "7", "10"]
     report, review, feedback = (Path(page.removeprefix("file://")).read_text() for page in pages)

@@ -1,6 +1,7 @@
 """Compares the objects in a view's picture with those that the lab's own APIs list."""
 
 from labkit.client import Client, LabClient
+from labkit.client.selection import Selection
 
 PICTURE = """view => {
   const picture = view.querySelector('.lkv-picture');
@@ -16,7 +17,7 @@ PICTURE = """view => {
 
 def differences(view, command, paths):
     """Return what a live view of `command` lacks, and what it has that the lab has not."""
-    picture, lab = view.evaluate(PICTURE), LabClient(f"unix://{paths.lab_socket}")
+    picture, lab = view.evaluate(PICTURE), LabClient(Selection(paths))
     name, *words = (word for word in command.split()[2:] if not word.startswith("--"))
     nodes = lab.json("GET", "/v1/nodes")
     if name == "raft":
@@ -38,7 +39,10 @@ def differences(view, command, paths):
 
 def _engines(nodes):
     running = [node for node in nodes if node["status"] == "running"]
-    return {node["name"]: Client(f"unix://{node['docker_socket']}") for node in running}
+    return {
+        node["name"]: Client(Selection.from_environment(), f"unix://{node['docker_socket']}")
+        for node in running
+    }
 
 
 def _container_names(nodes):

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.client import Client
+from labkit.client.selection import Selection
 from labkit.commands import compose
 from labkit.commands.docker import dispatch
 from labkit.commands.surface import BufferSurface
@@ -43,7 +44,9 @@ def own_client(engine_socket: Path, cwd: Path, *args: str) -> Answer:
     """Run labkit's client in this process."""
     surface = BufferSurface()
     main, args = (compose.main, args[1:]) if args[0] == "compose" else (dispatch.main, args)
-    with contextlib.closing(Client(f"unix://{engine_socket}")) as client:
+    with contextlib.closing(
+        Client(Selection.from_environment(), f"unix://{engine_socket}")
+    ) as client:
         status = main(args, client=client, surface=surface, cwd=cwd)
     return Answer(status, surface.stdout, surface.stderr)
 

@@ -13,6 +13,7 @@ from typing import Any
 
 from labkit.base.lab.paths import LabPaths
 from labkit.client import Client, LabClient
+from labkit.client.selection import Selection
 from labkit.commands import docker_cli, kubectl
 from labkit.commands.surface import BufferSurface
 
@@ -54,14 +55,20 @@ def terminal(line: str, stdin: str = "") -> tuple[int, str]:
     if program == "kubectl":
         known: dict[Any, Any] = {}
         args = ["--kubeconfig", str(paths.kubeconfig), *args]
-        code = kubectl.main(args, surface=surface, cwd=Path.cwd(), paths=paths, known=known)
+        code = kubectl.main(
+            args,
+            surface=surface,
+            cwd=Path.cwd(),
+            selection=Selection.from_environment(),
+            known=known,
+        )
         for client in known.values():
             client.close()
     else:
         address = None
         if args[0] == "on":
             address, args = f"unix://{paths.run}/nodes/{args[1]}/docker.sock", args[2:]
-        with closing(Client(address)) as client:
+        with closing(Client(Selection.from_environment(), address)) as client:
             code = docker_cli.main(args, client=client, surface=surface, cwd=Path.cwd())
     return code, surface.stdout + surface.stderr
 
@@ -73,7 +80,7 @@ def succeed(line: str, stdin: str = "") -> str:
 
 
 def lab_api(method: str, path: str, body: object = None) -> Any:
-    with closing(LabClient(timeout_s=None)) as client:
+    with closing(LabClient(Selection.from_environment(), timeout_s=None)) as client:
         return client.json(method, path, body)
 
 

@@ -22,6 +22,7 @@ from collections import Counter
 from contextlib import closing
 from pathlib import Path
 
+from labkit.base.lab.paths import LabPaths
 from labkit.client.lesson_labs import discard
 from labkit.instructor.authoring.course.walkthrough import (
     CORRECT,
@@ -244,7 +245,9 @@ def explore(copy, place, seed, log=lambda text: None):
         except Stuck as failure:
             return explorer, failure
         finally:
-            discard(lab_of(f"chapter:{explorer.lesson.number}", folder))
+            discard(
+                lab_of(f"chapter:{explorer.lesson.number}", folder, LabPaths.from_environment())
+            )
     return explorer, None
 
 

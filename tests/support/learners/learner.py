@@ -19,6 +19,7 @@ import time
 import uuid
 from pathlib import Path
 
+from labkit.base.lab.paths import LabPaths
 from labkit.client import ensure_daemon
 from labkit.instructor.authoring.course.walkthrough import (
     CORRECT,
@@ -78,7 +79,11 @@ class Learner(Walkthrough):
     def lab_paths(self):
         """Return the directories of the lab in which the chapter runs."""
         owner = f"chapter:{self.lesson.number}"
-        return lab_of(owner, self.folder).paths if is_enabled() else self.paths
+        return (
+            lab_of(owner, self.folder, LabPaths.from_environment()).paths
+            if is_enabled()
+            else self.paths
+        )
 
     def report(self):
         """Describe the problems, with the seed and the steps that led to them."""

@@ -24,8 +24,8 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from labkit.client.inherited import set_aside
-from labkit.client.lab_selection import find_lab, last_cell, selected
+from labkit.client.inherited import for_lesson
+from labkit.client.lab_selection import find_lab, in_lesson_lab, last_cell
 from labkit.client.selection import Selection
 from labkit.grading.runner import open_grader
 from labkit.grading.self_check import prepare_images, unmet_needs
@@ -191,9 +191,9 @@ class Student:
     def terminal(self, cell, answer):
         """Type the first commands in a terminal, for the same node as the notebook's."""
         host = self.value_of("__import__('os').environ.get('DOCKER_HOST', '')")
-        with selected(find_lab(last_cell()[0])):
-            set_aside()
-            environment = dict(os.environ)
+        shell = Selection.from_environment()
+        lab = find_lab(last_cell(shell.paths)[0], shell.paths)
+        environment = for_lesson(in_lesson_lab(shell, lab))[0].environment()
         if host:
             environment["DOCKER_HOST"] = host
         lines = answer.split("\n")

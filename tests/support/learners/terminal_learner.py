@@ -2,6 +2,7 @@
 
 import shutil
 
+from labkit.base.lab.paths import LabPaths
 from labkit.instructor.authoring.course.walkthrough import CORRECT, SKIPPED
 from labkit.records.labs.labs import lab_of
 
@@ -20,7 +21,7 @@ class TerminalLearner(Learner):
         shown = self.run(step.shown, step.id, f"answer {step.id} in a terminal")
         if SKIPPED in shown.text:
             return self.expect_success(step, shown)
-        lab = lab_of(f"chapter:{self.lesson.number}", self.folder)
+        lab = lab_of(f"chapter:{self.lesson.number}", self.folder, LabPaths.from_environment())
         setup = shell_setup(lab, is_real=bool(shutil.which("docker")))
         directory = self.kernel.run("import os; print(os.getcwd())", self.new_id()).text.strip()
         type_script(setup, script, directory)

@@ -12,6 +12,7 @@ from contextlib import suppress
 import nbformat
 from IPython.core.inputtransformer2 import TransformerManager
 
+from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client.shutdown import take_down
 from labkit.jupyter.magics.grammar import substitute_text
@@ -75,7 +76,11 @@ class TerminalStudent:
 
     @property
     def lab(self):
-        return next(lab for lab in all_labs() if lab.directory == self.path.parent)
+        return next(
+            lab
+            for lab in all_labs(LabPaths.from_environment())
+            if lab.directory == self.path.parent
+        )
 
     def type(self, script, keys=b""):
         """Run lines on a pseudo-terminal of the lesson, and return what it shows."""

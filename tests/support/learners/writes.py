@@ -15,6 +15,7 @@ from labkit.client import ensure_daemon
 from labkit.client.ownership import removal
 from labkit.client.ownership.engine_objects import Engine
 from labkit.client.ownership.lab_objects import node_engine
+from labkit.client.selection import Selection
 from labkit.commands.lab.trash import run
 from labkit.commands.surface import BufferSurface
 
@@ -27,7 +28,7 @@ NODE_DIRECTORY = "/srv"
 
 def trash(*args: str) -> BufferSurface:
     surface = BufferSurface()
-    assert run(args, surface, "labkit trash") == 0
+    assert run(args, surface, "labkit trash", LabPaths.from_environment()) == 0
     return surface
 
 
@@ -43,7 +44,7 @@ def mounted(node: str, source: str) -> Iterator[tuple[Engine, str]]:
     """Yield an engine, and the path for `docker cp` of a container with `source` at /data."""
     docker = "docker" if node == "default" else f"docker on {node}"
     output = succeed(f"{docker} create -q -v {source}:/data busybox")
-    container, engine = output.split()[0], node_engine(node)
+    container, engine = output.split()[0], node_engine(node, LabPaths.from_environment())
     with closing(engine.client):
         try:
             yield engine, f"/containers/{container}/archive"
@@ -67,13 +68,13 @@ class Writes:
 
     def places(self) -> list[Path | tuple[str, str]]:
         """Return directories, and pairs of a node and a volume or directory on it."""
-        ensure_daemon()
+        ensure_daemon(LabPaths.from_environment())
         places: list[Path | tuple[str, str]] = []
         for marker in sorted(self.notebooks.glob("work-*/.labkit-id")):
             below = [path for path in sorted(marker.parent.iterdir()) if path.is_dir()]
             places += [marker.parent, *(path for path in below if path.owner() == marker.owner())]
         running = lab_api("GET", "/v1/inventory")["running"]
-        for entry in removal.existing(self.owner):
+        for entry in removal.existing(self.owner, Selection.from_environment()):
             if entry.kind == "volume":
                 places.append((entry.place, entry.name))
             elif entry.kind == "node" and entry.name in running:

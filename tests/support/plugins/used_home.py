@@ -20,7 +20,8 @@ from pathlib import Path
 
 import pytest
 
-from labkit.client import inherited, proxy_bypass
+from labkit.client import proxy_bypass
+from labkit.client.selection import VARIABLES, Selection
 from tests.support import campus
 
 LESSON_TESTS = (
@@ -114,13 +115,13 @@ def used_home(
 @pytest.fixture(autouse=True)
 def _owner_left_alone(request: pytest.FixtureRequest, used_home: UsedHome | None) -> Iterator[None]:
     """Check the listener, and end a lesson that the test has begun in this process."""
-    names = [*inherited.VARIABLES, *proxy_bypass.VARIABLES, "DOCKER_CONFIG"]
+    names = [*VARIABLES, *proxy_bypass.VARIABLES, "DOCKER_CONFIG"]
     before = {name: os.environ.get(name) for name in (*names, "http_proxy", "https_proxy")}
     if used_home and request.node.get_closest_marker("clean_home"):
         for name in used_home.variables:
             del os.environ[name]
     yield
-    if used_home or inherited.is_in_lesson():
+    if used_home or Selection.from_environment().is_in_lesson:
         for name, value in before.items():
             os.environ.pop(name, None)
             if value is not None:

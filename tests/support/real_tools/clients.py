@@ -10,13 +10,16 @@ from functools import partial
 from unittest import mock
 
 from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.commands.lab import shell
 from labkit.lessons.tutor import waits
 
 
 def _run(program, argv, *, surface, **_):
     stdin = surface.stdin.read() if surface.stdin else None
-    return shell.run_shell(shlex.join([*program, *argv]), surface, stdin=stdin)
+    return shell.run_shell(
+        shlex.join([*program, *argv]), surface, stdin=stdin, selection=Selection.from_environment()
+    )
 
 
 def _replace_wrapper(program, script):

@@ -14,7 +14,7 @@ import pytest
 
 from labkit.base.errors import Conflict, NotFound, SystemFailure, Unavailable, Unsupported
 from labkit.client import Client, ConnectFailed, LabClient
-from labkit.client.endpoint import resolve
+from labkit.client.selection import Selection
 from labkit.client.streams import HijackedStream
 from tests.support.fake_lab import FakeLab, Response, frame
 
@@ -33,7 +33,7 @@ def test_an_error_status_raises_the_matching_exception(
 ) -> None:
     engine.on("GET", "/x", Response(status, {"message": "so it is", "hint": "try y"}))
     with engine.serving(short_tmp / "s") as address:
-        client = Client(address)
+        client = Client(Selection.from_environment(), address)
         with pytest.raises(leaf, match="so it is") as caught:
             client.request("GET", "/x")
         client.close()
@@ -46,16 +46,16 @@ def test_an_error_that_is_not_json_keeps_its_text(engine: FakeLab, short_tmp: Pa
         "GET", "/x", Response(502, body=b"bad gateway", headers={"Content-Type": "text/plain"})
     )
     with engine.serving(short_tmp / "s") as address, pytest.raises(SystemFailure, match="bad gate"):
-        Client(address).request("GET", "/x")
+        Client(Selection.from_environment(), address).request("GET", "/x")
 
 
 def test_the_lower_api_version_is_negotiated(engine: FakeLab, short_tmp: Path) -> None:
     engine.api_version = "1.41"
     with engine.serving(short_tmp / "s") as address:
-        assert Client(address).api_version == "1.41"
+        assert Client(Selection.from_environment(), address).api_version == "1.41"
     engine.api_version = "1.99"
     with engine.serving(short_tmp / "s") as address:
-        assert Client(address).api_version == "1.50"
+        assert Client(Selection.from_environment(), address).api_version == "1.50"
 
 
 def test_json_values_are_found_wherever_chunks_are_cut(engine: FakeLab, short_tmp: Path) -> None:
@@ -64,7 +64,7 @@ def test_json_values_are_found_wherever_chunks_are_cut(engine: FakeLab, short_tm
 
     engine.on("GET", "/x", Response(body=text))
     with engine.serving(short_tmp / "s") as address:
-        assert list(Client(address).stream("GET", "/x")) == values
+        assert list(Client(Selection.from_environment(), address).stream("GET", "/x")) == values
 
 
 def test_an_answer_that_ends_inside_a_json_value_is_an_error(
@@ -72,7 +72,7 @@ def test_an_answer_that_ends_inside_a_json_value_is_an_error(
 ) -> None:
     engine.on("GET", "/x", Response(body=b'{"a":1}\n{"b":'))
     with engine.serving(short_tmp / "s") as address, pytest.raises(SystemFailure, match="middle"):
-        list(Client(address).stream("GET", "/x"))
+        list(Client(Selection.from_environment(), address).stream("GET", "/x"))
 
 
 def test_output_goes_on_after_stdin_has_ended(engine: FakeLab, short_tmp: Path) -> None:
@@ -85,7 +85,7 @@ def test_output_goes_on_after_stdin_has_ended(engine: FakeLab, short_tmp: Path) 
     engine.on("POST", "/x", Response(hijack=talk))
     with (
         engine.serving(short_tmp / "s") as address,
-        Client(address).hijack("/x", query={"stdin": True}) as stream,
+        Client(Selection.from_environment(), address).hijack("/x", query={"stdin": True}) as stream,
     ):
         stream.write(b"abc")
         stream.close_stdin()
@@ -112,7 +112,7 @@ def test_a_connection_that_the_engine_closed_is_not_used_again(
 ) -> None:
     engine.on("GET", "/x", {"ok": True})
     with engine.serving(short_tmp / "s") as address:
-        client = Client(address)
+        client = Client(Selection.from_environment(), address)
         assert client.json("GET", "/x") == {"ok": True}
         for connection in client._connections._idle:
             assert connection.sock is not None
@@ -124,7 +124,7 @@ def test_a_connection_that_the_engine_closed_is_not_used_again(
 def test_an_unreachable_daemon_gives_dockers_error(tmp_path: Path) -> None:
     address = f"unix://{tmp_path}/none.sock"
     with pytest.raises(ConnectFailed) as caught:
-        Client(address).ping()
+        Client(Selection.from_environment(), address).ping()
     assert caught.value.message == (
         f"Cannot connect to the Docker daemon at {address}. Is the docker daemon running?"
     )
@@ -135,7 +135,7 @@ def test_an_engine_that_hangs_up_early_is_unavailable(short_tmp: Path) -> None:
     listener.bind(str(short_tmp / "s"))
     listener.listen()
     listener.settimeout(0.3)
-    client = Client(f"unix://{short_tmp}/s", timeout_s=0.2)
+    client = Client(Selection.from_environment(), f"unix://{short_tmp}/s", timeout_s=0.2)
     with pytest.raises(Unavailable, match="did not answer within"):
         client.ping()
     listener.close()
@@ -147,7 +147,7 @@ def test_the_lab_may_take_longer_to_start_a_cluster_than_to_answer(
     engine.on("POST", "/v1/kube", lambda _: time.sleep(0.1) or Response(body={"nodes": []}))
     monkeypatch.setattr("labkit.client.engine_api._LAB_TIMEOUT_S", 0.05)
     with engine.serving(short_tmp / "s") as address:
-        client = LabClient(address, timeout_s=0.05)
+        client = LabClient(Selection.from_environment(), address, timeout_s=0.05)
         assert client.json("POST", "/v1/kube", {}) == {"nodes": []}
         client.close()
 
@@ -155,7 +155,7 @@ def test_the_lab_may_take_longer_to_start_a_cluster_than_to_answer(
 def test_lab_paths_are_not_given_an_engine_version(engine: FakeLab, short_tmp: Path) -> None:
     engine.on("POST", "/v1/boxes", lambda request: Response(body={"got": request.json}))
     with engine.serving(short_tmp / "s") as address:
-        client = LabClient(address)
+        client = LabClient(Selection.from_environment(), address)
         assert client.json("POST", "/v1/boxes", body={"name": "x"}) == {"got": {"name": "x"}}
         client.close()
 
@@ -180,7 +180,7 @@ def _store_context(folder: Path, name: str, host: str) -> None:
 
 
 def test_without_settings_the_labs_own_engine_is_used(config: Path) -> None:
-    assert resolve() is None
+    assert Selection.from_environment().endpoint() is None
 
 
 def test_docker_host_wins_over_the_current_context(
@@ -188,18 +188,18 @@ def test_docker_host_wins_over_the_current_context(
 ) -> None:
     _store_context(config, "far", "tcp://far:2375")
     (config / "config.json").write_text('{"currentContext": "far"}')
-    endpoint = resolve()
+    endpoint = Selection.from_environment().endpoint()
     assert endpoint is not None
     assert (endpoint.address, endpoint.context) == ("tcp://far:2375", "far")
     monkeypatch.setenv("DOCKER_HOST", "unix:///near.sock")
-    near = resolve()
+    near = Selection.from_environment().endpoint()
     assert near is not None
     assert near.address == "unix:///near.sock"
 
 
 def test_a_context_that_does_not_exist_is_named(config: Path) -> None:
     with pytest.raises(Exception, match='context "gone": context not found'):
-        resolve(context="gone")
+        Selection.from_environment().endpoint(context="gone")
 
 
 def test_importing_the_client_imports_no_heavy_modules() -> None:

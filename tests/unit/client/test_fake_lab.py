@@ -6,6 +6,7 @@ import pytest
 
 from labkit.base.errors import Conflict, Unavailable
 from labkit.client import ApiError, LabClient
+from labkit.client.selection import Selection
 from tests.support.fake_lab import FakeLab
 
 
@@ -19,7 +20,7 @@ def test_a_request_without_a_route_on_a_socket_is_reported_to_pytest(short_tmp, 
     reports = []
     monkeypatch.setattr(threading, "excepthook", reports.append)
     with FakeLab().serving(short_tmp / "s") as address, pytest.raises(Unavailable):
-        LabClient(address).json("GET", "/v1/nodes")
+        LabClient(Selection.from_environment(), address).json("GET", "/v1/nodes")
     assert [str(report.exc_value) for report in reports] == [
         "the fake lab has no route for GET /v1/nodes"
     ]

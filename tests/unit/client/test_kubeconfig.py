@@ -1,12 +1,14 @@
 """Several kubeconfig files are merged, and a mistake in one is named without its secrets."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
 from labkit.base.errors import CommandError
 from labkit.client.kube import KubeClient
 from labkit.client.kubeconfig import read_config, read_context
+from labkit.client.selection import Selection
 from labkit.commands.kubectl import main
 from labkit.commands.surface import BufferSurface
 
@@ -40,17 +42,35 @@ def files(tmp_path, monkeypatch):
 
 
 def test_the_first_file_to_define_a_name_wins(files, lab_paths):
-    context = read_context(lab_paths)
+    context = read_context(replace(Selection.from_environment(), paths=lab_paths))
     assert (context.server, context.namespace, context.token) == (SERVER, "shop", "from-file")
-    assert read_context(lab_paths, context="main").namespace == "default"
-    assert read_context(lab_paths, config=str(files[1])).name == "main"
+    assert (
+        read_context(
+            replace(Selection.from_environment(), paths=lab_paths), context="main"
+        ).namespace
+        == "default"
+    )
+    assert (
+        read_context(
+            replace(Selection.from_environment(), paths=lab_paths), config=str(files[1])
+        ).name
+        == "main"
+    )
 
 
 def test_config_commands_change_the_file_that_defines_the_entry(files, lab_paths, tmp_path):
     def config(line):
         surface = BufferSurface()
         argv = ["config", *line.split()]
-        assert main(argv, surface=surface, cwd=tmp_path, paths=lab_paths) == 0, surface.stderr
+        assert (
+            main(
+                argv,
+                surface=surface,
+                cwd=tmp_path,
+                selection=replace(Selection.from_environment(), paths=lab_paths),
+            )
+            == 0
+        ), surface.stderr
         return surface.stdout
 
     first, second = files
@@ -59,7 +79,7 @@ def test_config_commands_change_the_file_that_defines_the_entry(files, lab_paths
     config("set-context --current --namespace web")
     config("rename-context main renamed")
     config("set-cluster new --server https://new.invalid")
-    context = read_context(lab_paths)
+    context = read_context(replace(Selection.from_environment(), paths=lab_paths))
     assert (context.name, context.namespace) == ("renamed", "web")
     assert [entry["name"] for entry in read_config(first)["contexts"]] == ["mine"]
     assert [entry["name"] for entry in read_config(first)["clusters"]] == ["new"]
@@ -100,14 +120,17 @@ def test_a_mistake_is_named_without_the_secret(config, message, lab_paths, tmp_p
     path = tmp_path / "config"
     path.write_text(config if isinstance(config, str) else json.dumps(config))
     with pytest.raises(CommandError, match=message) as raised:
-        KubeClient(read_context(lab_paths, config=str(path)))
+        KubeClient(
+            read_context(replace(Selection.from_environment(), paths=lab_paths), config=str(path)),
+            selection=Selection.from_environment(),
+        )
     assert SECRET not in f"{raised.value} {raised.value.hint}"
 
 
 def test_a_kubeconfig_that_is_no_file_is_named(lab_paths, tmp_path):
     for path, message in ((tmp_path, "Is a directory"), (tmp_path / "typo", "no such file")):
         with pytest.raises(CommandError, match=message):
-            read_context(lab_paths, config=str(path))
+            read_context(replace(Selection.from_environment(), paths=lab_paths), config=str(path))
 
 
 def test_the_default_files_are_not_merged(lab_paths, tmp_path, monkeypatch):
@@ -119,5 +142,8 @@ def test_the_default_files_are_not_merged(lab_paths, tmp_path, monkeypatch):
     personal["contexts"][0]["name"] = "work"
     (tmp_path / ".kube").mkdir()
     (tmp_path / ".kube/config").write_text(json.dumps(personal))
-    assert read_context(lab_paths).server == SERVER
-    assert read_context(lab_paths, context="work").server == "https://work.invalid"
+    assert read_context(replace(Selection.from_environment(), paths=lab_paths)).server == SERVER
+    assert (
+        read_context(replace(Selection.from_environment(), paths=lab_paths), context="work").server
+        == "https://work.invalid"
+    )

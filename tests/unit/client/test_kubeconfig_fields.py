@@ -6,6 +6,7 @@ import json
 import os
 import ssl
 import sys
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -15,6 +16,7 @@ from labkit.base.errors import CommandError
 from labkit.base.lab.paths import LabPaths
 from labkit.client.kube import KubeClient
 from labkit.client.kubeconfig import read_context
+from labkit.client.selection import Selection
 from labkit.daemon.http.certificates import Authority
 from labkit.daemon.http.tls import Subject
 from tests.unit.client.test_transports import V1, script, serving
@@ -168,7 +170,9 @@ def connect(tmp_path, monkeypatch):
         context = read_context(
             LabPaths(tmp_path, tmp_path), config=str(path), overrides=parts["flag"]
         )
-        return stack.enter_context(contextlib.closing(KubeClient(context)))
+        return stack.enter_context(
+            contextlib.closing(KubeClient(context, selection=Selection.from_environment()))
+        )
 
     with serving(server) as port, contextlib.ExitStack() as stack:
         yield client
@@ -252,4 +256,6 @@ def test_credentials_for_a_remote_server_without_tls_are_refused(tmp_path, lab_p
     }
     (tmp_path / "config").write_text(json.dumps(config))
     with pytest.raises(CommandError, match="without TLS"):
-        read_context(lab_paths, config=str(tmp_path / "config"))
+        read_context(
+            replace(Selection.from_environment(), paths=lab_paths), config=str(tmp_path / "config")
+        )

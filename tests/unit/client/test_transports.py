@@ -119,7 +119,7 @@ def test_only_a_read_is_repeated_after_its_answer_was_lost(method, count):
 
 def test_the_end_of_input_crosses_tls(tmp_path, port):
     tls = ssl.create_default_context(cafile=tmp_path / "ca.pem")
-    client = Client(f"tcp://127.0.0.1:{port}", tls=tls)
+    client = Client(Selection.from_environment(), f"tcp://127.0.0.1:{port}", tls=tls)
     assert echoed(client, b"piped" * 100_000) == b"PIPED" * 100_000
 
 
@@ -137,10 +137,12 @@ def test_ssh_carries_a_stream_and_reports_its_failure(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     skip_headers = 'while read -r line && [ "${#line}" -gt 1 ]; do :; done'
     script(tmp_path / "ssh", rf"{skip_headers}; printf 'HTTP/1.1 101 OK\r\n\r\n'; tr a-z A-Z")
-    assert echoed(Client("ssh://ann@engine.test"), b"piped") == b"PIPED"
+    assert (
+        echoed(Client(Selection.from_environment(), "ssh://ann@engine.test"), b"piped") == b"PIPED"
+    )
     script(tmp_path / "ssh", "echo 'Permission denied (publickey).' >&2; exit 255")
     with pytest.raises(ConnectFailed, match=r"ssh://engine\.test failed: Permission denied"):
-        Client("ssh://engine.test").ping()
+        Client(Selection.from_environment(), "ssh://engine.test").ping()
 
 
 def test_an_ssh_address_becomes_arguments_that_cannot_be_options():
@@ -164,7 +166,7 @@ def kube_client(tmp_path, cluster, user):
     }
     (tmp_path / "config").write_text(json.dumps(config))
     context = read_context(LabPaths(tmp_path, tmp_path), config=str(tmp_path / "config"))
-    return contextlib.closing(KubeClient(context))
+    return contextlib.closing(KubeClient(context, selection=Selection.from_environment()))
 
 
 @pytest.fixture

@@ -17,10 +17,12 @@ from labkit.base.errors import LabkitError, SystemFailure
 from labkit.base.lab.paths import LESSON_RECORD, LabPaths
 from labkit.client import ownership
 from labkit.client.lab_trash import LabTrash
+from labkit.client.selection import Selection
 from labkit.client.trash import notice
 from labkit.client.trash.files import FileTrash
 from labkit.records.course.course_copy import MARK
 from labkit.records.labs.trash import KEPT_BYTES
+from tests.support.acting import acting_for
 from tests.support.learners.writes import restore_all, trash
 
 OWNER = "chapter:09"
@@ -33,7 +35,7 @@ def work(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     (tmp_path / "course").mkdir()
     (tmp_path / "course" / MARK).touch()
     monkeypatch.chdir(tmp_path / "course")
-    with ownership.acting_for(OWNER, "a"):
+    with acting_for(OWNER, "a"):
         work = labkit.workdir()
         Path("site").mkdir()
         Path("site/index.html").write_text("given")
@@ -53,10 +55,10 @@ def failing(number: int):
 
 
 def test_leaving_renames_the_files_into_the_copy_wherever_that_moves(work: Path, capsys) -> None:
-    with ownership.acting_for(OWNER, "b"):
+    with acting_for(OWNER, "b"):
         Path("notes.md").write_text("saved while a cell ran")
     inode = Path("notes.md").stat().st_ino
-    ownership.remove(OWNER)
+    ownership.remove(OWNER, selection=Selection.from_environment())
     [line] = capsys.readouterr().out.splitlines()
     assert line.startswith("moved to the trash: the files of work-09")
     assert not work.exists()
@@ -71,7 +73,7 @@ def test_restoring_never_overwrites(work: Path) -> None:
     for version in ("first", "second"):
         Path("compose.yaml").write_text(version)
         Path("same").write_text("same")
-        ownership.remove(OWNER, restoring=True)
+        ownership.remove(OWNER, restoring=True, selection=Selection.from_environment())
         assert contents(work) == {}
     Path("compose.yaml").write_text("current")
     restore_all()
@@ -88,9 +90,9 @@ def test_what_a_cell_overwrites_or_deletes_is_saved(work: Path, capsys) -> None:
     mine = {"compose.yaml": "mine", "site/large": "x" * 2_000_000, "log": "one"}
     for name, text in mine.items():
         Path(name).write_text(text)
-    with ownership.acting_for(OWNER, "b"):
+    with acting_for(OWNER, "b"):
         Path("autosaved").write_text("while a cell ran")
-    with ownership.acting_for(OWNER, "c"):
+    with acting_for(OWNER, "c"):
         Path("compose.yaml").write_text("the chapter's")
         Path("autosaved").unlink()
         Path("log").write_text("one two")
@@ -110,32 +112,36 @@ def test_what_a_cell_overwrites_or_deletes_is_saved(work: Path, capsys) -> None:
 def test_a_kernel_that_is_killed_after_overwriting_loses_nothing(work: Path) -> None:
     Path("compose.yaml").write_text("mine")
     cell = (
-        f"import os; from labkit.client import ownership; ownership.act_for({OWNER!r}, 'b');"
+        "import os; from labkit.lessons.cells.kernel_selection import Selection, switch_owner;"
+        f"switch_owner(Selection.from_environment().acting_for({OWNER!r}, 'b'));"
         "open('compose.yaml', 'w').close(); os.kill(os.getpid(), 9)"
     )
     assert subprocess.run([sys.executable, "-c", cell], check=False).returncode == -9
-    ownership.remove(OWNER, restoring=True)
+    ownership.remove(OWNER, restoring=True, selection=Selection.from_environment())
     restore_all()
     assert "mine" in contents(work).values()
 
 
 def test_a_new_file_does_not_disturb_a_chapter_but_an_edit_does() -> None:
-    before = ownership.fingerprint(OWNER)
+    before = ownership.fingerprint(OWNER, Selection.from_environment())
     Path("notes.md").write_text("mine")
-    assert ownership.fingerprint(OWNER) == before
+    assert ownership.fingerprint(OWNER, Selection.from_environment()) == before
     Path("site/index.html").write_text("edited")
-    assert ownership.fingerprint(OWNER) != before
+    assert ownership.fingerprint(OWNER, Selection.from_environment()) != before
 
 
 def test_on_a_full_disk_files_stay_and_no_cell_runs(work: Path, monkeypatch) -> None:
     with monkeypatch.context() as patch:
         patch.setattr(os, "fsync", failing(errno.ENOSPC))
-        assert "No space left" in ownership.remove(OWNER).failed[0]
-        with pytest.raises(SystemFailure, match="cannot back up"), ownership.acting_for(OWNER):
+        assert (
+            "No space left"
+            in ownership.remove(OWNER, selection=Selection.from_environment()).failed[0]
+        )
+        with pytest.raises(SystemFailure, match="cannot back up"), acting_for(OWNER):
             Path(work / "site/index.html").unlink()
-    assert ownership.current() is None
+    assert Selection.from_environment().actor is None
     assert contents(work) == {"site/index.html": "given"}
-    assert ownership.remove(OWNER).failed == []
+    assert ownership.remove(OWNER, selection=Selection.from_environment()).failed == []
     assert not work.exists()
 
 
@@ -145,7 +151,7 @@ def test_files_are_copied_to_another_file_system(work: Path, monkeypatch) -> Non
 
     Path("link").symlink_to("nowhere")
     monkeypatch.setattr(os, "rename", rename)
-    ownership.remove(OWNER)
+    ownership.remove(OWNER, selection=Selection.from_environment())
     assert not work.exists()
     restore_all()
     assert contents(work) == {"site/index.html": "given"}
@@ -156,7 +162,7 @@ def test_a_directory_of_a_containers_user_is_restored_with_its_parent(work, monk
     def rename(source, target, real=os.rename):
         return (failing(errno.EACCES) if source.name == "site" else real)(source, target)
 
-    ownership.remove(OWNER, restoring=True)
+    ownership.remove(OWNER, restoring=True, selection=Selection.from_environment())
     monkeypatch.setattr(os, "rename", rename)
     restore_all()
     assert contents(work.with_name("work-09.restored")) == {"site/index.html": "given"}
@@ -168,8 +174,8 @@ def test_only_a_short_disk_takes_files_and_the_largest_first(
     Path("image.tar").touch()
     os.truncate("image.tar", KEPT_BYTES + 1)
     os.link("image.tar", "site/link.tar")
-    ownership.remove(OWNER)
-    files = FileTrash.of(work)
+    ownership.remove(OWNER, selection=Selection.from_environment())
+    files = FileTrash.of(work, LabPaths.from_environment())
     [item] = files.items()
     files.expire(time.time() + 1000 * DAY_S)
     monkeypatch.setattr("labkit.records.labs.trash.shortage_bytes", lambda _: 1 << 40)
@@ -211,14 +217,14 @@ def test_a_short_disk_takes_a_labs_images_before_its_volumes(
 
 def test_git_stages_nothing_of_the_trash(work: Path) -> None:
     Path(".env").write_text("TOKEN=secret")
-    ownership.remove(OWNER)
+    ownership.remove(OWNER, selection=Selection.from_environment())
     staged = subprocess.check_output("git init -q; git add -A; git ls-files", shell=True, text=True)
     assert staged.split() == [MARK, ".labkit/.gitignore"]
 
 
 def test_an_item_with_a_damaged_description_is_named_and_restored(work: Path) -> None:
-    ownership.remove(OWNER)
-    [description] = FileTrash.of(work).path.glob("*/item.json")
+    ownership.remove(OWNER, selection=Selection.from_environment())
+    [description] = FileTrash.of(work, LabPaths.from_environment()).path.glob("*/item.json")
     description.write_text("")
     assert f"{description} is damaged" in trash().stdout
     restore_all()
@@ -227,16 +233,19 @@ def test_an_item_with_a_damaged_description_is_named_and_restored(work: Path) ->
 
 def test_a_damaged_record_is_named_and_removes_nothing(work: Path, tmp_path: Path) -> None:
     (tmp_path / f"home/owners/{OWNER}.jsonl").write_text('["", "direc')
-    assert f"{OWNER}.jsonl is damaged" in ownership.remove(OWNER).kept[0]
+    assert (
+        f"{OWNER}.jsonl is damaged"
+        in ownership.remove(OWNER, selection=Selection.from_environment()).kept[0]
+    )
     assert contents(work) == {"site/index.html": "given"}
 
 
 def test_only_a_valid_and_confirmed_command_empties_the_trash(work: Path) -> None:
-    ownership.remove(OWNER)
-    [item] = FileTrash.of(work).items()
+    ownership.remove(OWNER, selection=Selection.from_environment())
+    [item] = FileTrash.of(work, LabPaths.from_environment()).items()
     for args in (["empty"], ["empty", ""], ["empty", item.id, ".."], ["restore"], ["purge"]):
         with pytest.raises(LabkitError):
             trash(*args)
     assert "site/index.html" in trash("list", item.id[:3]).stdout
     trash("empty", "--force")
-    assert FileTrash.of(work).items() == []
+    assert FileTrash.of(work, LabPaths.from_environment()).items() == []

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 import labkit
+from labkit.base.lab.paths import LabPaths
 from labkit.client.upgrade_scripts import retire_scripts
 from labkit.commands.lab import shell
 from labkit.commands.lab.client_scripts import write_scripts
@@ -56,7 +57,10 @@ def test_an_old_script_says_to_open_a_new_terminal(lab_paths, tmp_path, monkeypa
 
 
 def test_todays_scripts_are_left_alone(lab_paths):
-    directories = shell.wrappers_without(()), write_scripts(lab_paths.home, hides_installed=True)
+    directories = (
+        shell.wrappers_without((), LabPaths.from_environment()),
+        write_scripts(lab_paths.home, hides_installed=True, paths=LabPaths.from_environment()),
+    )
     texts = {path: path.read_text() for directory in directories for path in directory.iterdir()}
     retire_scripts(lab_paths)
     assert {path: path.read_text() for path in texts} == texts
@@ -74,7 +78,10 @@ def test_the_script_of_another_installation_is_left_alone(lab_paths):
 
 
 def test_new_scripts_import_only_the_command_line_module(tmp_path):
-    directories = shell.wrappers_without(()), write_scripts(tmp_path, hides_installed=True)
+    directories = (
+        shell.wrappers_without((), LabPaths.from_environment()),
+        write_scripts(tmp_path, hides_installed=True, paths=LabPaths.from_environment()),
+    )
     text = "".join(path.read_text() for directory in directories for path in directory.iterdir())
     imports = set(re.findall(r"from \S+ import \w+", text))
     assert imports == {"from labkit import cli", "from labkit.cli import main"}

@@ -6,6 +6,7 @@ import socket
 
 import pytest
 
+from labkit.base.lab.paths import LabPaths
 from labkit.commands.lab.anonymize import Anonymizer
 
 
@@ -18,7 +19,7 @@ def mask(monkeypatch):
     monkeypatch.setenv("HOME", "/net/staff/k42")
     monkeypatch.setenv("https_proxy", "s1234:p%40ss@gateway:3128")
     monkeypatch.setenv("LABKIT_REGISTRY_MIRRORS", "https://one,https://cache2:5000")
-    return Anonymizer().mask
+    return Anonymizer(LabPaths.from_environment()).mask
 
 
 @pytest.mark.parametrize(

@@ -13,6 +13,7 @@ import pytest
 
 from labkit.base.errors import CommandError
 from labkit.client import Client
+from labkit.client.selection import Selection
 from labkit.commands import compose, kubectl
 from labkit.commands.compose.execution.readonly_client import ReadOnlyClient
 from labkit.commands.surface import BufferSurface
@@ -136,7 +137,7 @@ def test_compose_changes_nothing(path, short_tmp, tmp_path, monkeypatch):
 
 
 def test_the_client_of_a_compose_dry_run_refuses_writes(tmp_path):
-    client = ReadOnlyClient(Client(f"unix://{tmp_path}/absent.sock"))
+    client = ReadOnlyClient(Client(Selection.from_environment(), f"unix://{tmp_path}/absent.sock"))
     for send in (client.request, client.json, client.open, client.stream):
         with pytest.raises(CommandError, match="cannot simulate DELETE /volumes/data"):
             send("DELETE", "/volumes/data")

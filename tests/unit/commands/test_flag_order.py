@@ -17,6 +17,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from labkit.client.selection import Selection
 from labkit.commands import compose, docker, docker_cli, kubectl
 from labkit.commands.grammar.tree import Call
 from labkit.commands.kubectl.commands import GLOBAL
@@ -185,8 +186,10 @@ def test_kubectl_finds_the_command_among_flags(line, path, operands, parse):
 
 def test_help_and_completion_find_the_command_after_a_flag(lab_paths):
     words, surface = ["-n", "shop", "rollout"], BufferSurface()
-    assert kubectl.main(words, surface=surface, cwd=ROOT, paths=lab_paths) == 0
+    assert kubectl.main(words, surface=surface, cwd=ROOT, selection=Selection(lab_paths)) == 0
     assert "undo" in surface.stdout
-    assert [entry.text for entry in complete(words, "un", paths=lab_paths)] == ["undo"]
-    flags = complete([*words, "undo"], "--to-", paths=lab_paths)
+    assert [entry.text for entry in complete(words, "un", selection=Selection(lab_paths))] == [
+        "undo"
+    ]
+    flags = complete([*words, "undo"], "--to-", selection=Selection(lab_paths))
     assert [entry.text for entry in flags] == ["--to-revision"]

@@ -7,10 +7,11 @@ import pytest
 
 from labkit.cli import COMMANDS, main
 from labkit.cli.completion import next_words
+from labkit.client.selection import Selection
 
 
 def completions(line):
-    return [completion.text for completion in next_words(line)]
+    return [completion.text for completion in next_words(line, Selection.from_environment())]
 
 
 @pytest.fixture(autouse=True)

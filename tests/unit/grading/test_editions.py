@@ -151,10 +151,10 @@ def test_a_learner_goes_on_with_the_edition_that_they_began(classroom, published
         outcome = hand_in(Selection.from_environment(), path, exercise)
     assert (outcome.score, outcome.hidden_points) == (2, 1)
     assert "earlier edition 1" in outcome.notes[0]
-    assert instant.next_hint(check="sum").text == "add"
-    assert Path(beside).name in repr(instant.check())
+    assert instant.next_hint(check="sum", selection=Selection.from_environment()).text == "add"
+    assert Path(beside).name in repr(instant.check(selection=Selection.from_environment()))
     monkeypatch.setenv("JPY_SESSION_NAME", beside)
-    assert instant.next_hint(check="sum").text == "count"
+    assert instant.next_hint(check="sum", selection=Selection.from_environment()).text == "count"
 
 
 def test_an_untouched_exercise_becomes_the_new_edition(published):

@@ -71,7 +71,7 @@ def test_check_and_hand_in_record_what_judged_the_work(classroom, monkeypatch):
     classroom.write(folder / NOTEBOOK)
     monkeypatch.chdir(folder)
     monkeypatch.setattr(rehearsal, "open_grader", classroom.open_grader)
-    assert instant.check().to_json()["judged_by"] == expected
+    assert instant.check(selection=Selection.from_environment()).to_json()["judged_by"] == expected
     with original_exercise(folder) as original:
         archive = hand_in(Selection.from_environment(), folder / NOTEBOOK, original).archive
     with zipfile.ZipFile(archive) as packed:
@@ -84,8 +84,8 @@ def test_check_and_hand_in_record_what_judged_the_work(classroom, monkeypatch):
 def test_a_check_from_before_a_correction_does_not_go_into_the_receipt(classroom, monkeypatch):
     monkeypatch.chdir(classroom.exercise)
     Path("../home").mkdir(exist_ok=True)
-    report = instant.check()
-    remember_check(report)
+    report = instant.check(selection=Selection.from_environment())
+    remember_check(report, LabPaths.from_environment())
     assert last_check(LabPaths.from_environment(), tiny.NAME, report.judged_by)
     assert last_check(LabPaths.from_environment(), tiny.NAME, JudgedBy(checks="0" * 16)) == {}
 

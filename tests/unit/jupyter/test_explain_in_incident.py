@@ -88,6 +88,6 @@ def test_the_count_goes_to_the_exercises_copy_from_any_directory(ask, tmp_path):
     exercise.mkdir(parents=True)
     (tmp_path / "copy/.labkit-course.json").write_text("{}")
     LabPaths.from_environment().prepare()
-    open_exercise("07-volumes", exercise)
+    open_exercise("07-volumes", exercise, paths=LabPaths.from_environment())
     ask("bakery123-api")
     assert hint_counts(LabPaths.from_environment(), "07-volumes", exercise) == {EXPLAIN: 1}

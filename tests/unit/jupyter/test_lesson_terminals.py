@@ -14,7 +14,7 @@ import pytest
 from tornado.web import HTTPError
 
 from labkit.base.lab.paths import LabPaths
-from labkit.client.lab_selection import record_last_cell, selected
+from labkit.client.lab_selection import record_last_cell
 from labkit.client.lesson_variables import record_variables
 from labkit.client.shutdown import take_down
 from labkit.commands.lab.client_scripts import write_scripts
@@ -38,17 +38,22 @@ def root(tmp_path, monkeypatch):
         root = tmp_path / "my course"
         for name in ("notebooks/work-05", "exercises/09", "project"):
             (root / name).mkdir(parents=True)
-        lab_of("exercise:09", root / "exercises/09")
-        with selected(lab_of("chapter:05", root / "notebooks")), chdir(root / "notebooks/work-05"):
-            record_last_cell()
+        lab_of("exercise:09", root / "exercises/09", LabPaths.from_environment())
+        lab = lab_of("chapter:05", root / "notebooks", LabPaths.from_environment())
+        with chdir(root / "notebooks/work-05"):
+            record_last_cell(lab.paths)
         yield root
-        for lab in all_labs():
+        for lab in all_labs(LabPaths.from_environment()):
             take_down(lab.paths)
 
 
 def new_terminal(root, command, **request):
     manager = SimpleNamespace(shell_command=command, create=dict)
-    start_in_lessons(manager, root, write_scripts(root.parent / "a b", hides_installed=True))
+    start_in_lessons(
+        manager,
+        root,
+        write_scripts(root.parent / "a b", hides_installed=True, paths=LabPaths.from_environment()),
+    )
     return manager.create(**request)
 
 
@@ -149,7 +154,7 @@ def test_the_prompt_names_the_lab_and_tab_completes(root, command, monkeypatch):
                 terminal.send(f"{typed}\t")
                 terminal.expect_exact(completed)
                 terminal.sendcontrol("u")
-            home = lab_of("chapter:05", root / "notebooks").paths.home
+            home = lab_of("chapter:05", root / "notebooks", LabPaths.from_environment()).paths.home
             record_variables(home, {"WEB_PORT": "12 34"})  # a cell runs while the prompt waits
             terminal.sendline('echo "<$WEB_PORT>"')
             terminal.expect_exact("<12 34>")
@@ -189,7 +194,7 @@ def test_a_lesson_sets_aside_what_startup_files_select(root, shell, used_home):
     options = new_terminal(root, [shell])
     program, *args = options["shell_command"]
     environment = os.environ | options["extra_env"] | {"TERM": "dumb"}
-    paths = lab_of("chapter:05", root / "notebooks").paths
+    paths = lab_of("chapter:05", root / "notebooks", LabPaths.from_environment()).paths
     env = "labkit env --shell fish {} | source" if shell == "fish" else 'eval "$(labkit env {})"'
     show = 'echo "<$DOCKER_HOST $KUBECONFIG>"'
     with closing(pexpect.spawn(program, args, env=environment)) as terminal:
@@ -211,7 +216,7 @@ def test_an_exam_leaves_the_projects_terminal_for_the_practice_lab(root, shell, 
     (root.parent / ".zshrc").touch()
     for parent in (".cache", ".local/share"):
         (root.parent / parent / "fish/generated_completions").mkdir(parents=True)
-    scripts = write_scripts(root.parent, hides_installed=False)
+    scripts = write_scripts(root.parent, hides_installed=False, paths=LabPaths.from_environment())
     environment = os.environ | {"TERM": "dumb", "PATH": f"{scripts}:{os.environ['PATH']}"}
     argv, first_line = [shell], 'eval "$(labkit project shell)"'
     if is_in_jupyter:
@@ -254,7 +259,7 @@ def test_the_shell_of_a_row_in_the_personal_lab_reaches_that_lab(root, shell, us
 
 
 def test_a_new_copy_at_the_same_path_shows_its_own_lab(root):
-    old = lab_of("chapter:05", root / "notebooks")
+    old = lab_of("chapter:05", root / "notebooks", LabPaths.from_environment())
     new = replace(old, paths=old.own.lesson("chapter-05.2"), copy_id="new")
     new.save()
     new.mark_used()

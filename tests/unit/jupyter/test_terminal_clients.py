@@ -16,7 +16,13 @@ def test_kubectl_is_the_real_one_once_it_is_installed_and_a_cluster_runs(tmp_pat
     for name in ("XDG_DATA_HOME", "LABKIT_RUN", "LABKIT_HOME", "PATH"):
         monkeypatch.setenv(name, str(tmp_path))
     monkeypatch.delenv("KUBECONFIG", raising=False)
-    argv = [write_scripts(tmp_path / "with space", hides_installed=True) / "kubectl", "--help"]
+    argv = [
+        write_scripts(
+            tmp_path / "with space", hides_installed=True, paths=LabPaths.from_environment()
+        )
+        / "kubectl",
+        "--help",
+    ]
     real = tools_directory() / "kubectl"
     real.parent.mkdir(parents=True)
     real.write_text('#!/bin/sh\necho "$KUBECONFIG" "$@"\n')
@@ -27,7 +33,9 @@ def test_kubectl_is_the_real_one_once_it_is_installed_and_a_cluster_runs(tmp_pat
     assert subprocess.check_output(argv, text=True) == f"{kubeconfig} --help\n"
 
     monkeypatch.setenv("PATH", str(real.parent))
-    outside_course = write_scripts(tmp_path, hides_installed=False)
+    outside_course = write_scripts(
+        tmp_path, hides_installed=False, paths=LabPaths.from_environment()
+    )
     assert {path.name for path in outside_course.iterdir()} == {
         "docker",
         "docker-compose",
@@ -45,7 +53,8 @@ def test_the_real_kubectl_gets_advice_in_a_terminal_and_not_in_a_pipe(tmp_path, 
     real.write_text("#!/bin/sh\necho 'error: no rollout history found' >&2; exit 3\n")
     real.chmod(0o700)
     argv = [
-        write_scripts(tmp_path, hides_installed=True) / "kubectl",
+        write_scripts(tmp_path, hides_installed=True, paths=LabPaths.from_environment())
+        / "kubectl",
         "rollout",
         "undo",
         "deploy/a",

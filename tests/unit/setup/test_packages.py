@@ -5,6 +5,7 @@ import os
 import pytest
 
 from labkit.base.errors import SystemFailure
+from labkit.client.selection import Selection
 from labkit.setup import cli, machine, packages
 
 
@@ -38,5 +39,5 @@ def test_setup_runs_its_other_steps_and_names_what_is_left(installed, monkeypatc
     steps = [*machine.package_steps(), machine.SetupStep("Next", (f"touch {installed}/next",))]
     monkeypatch.setattr(machine, "package_steps", lambda **_: steps)
     with pytest.raises(SystemFailure, match="could not install uidmap; everything else"):
-        cli.main(["--yes", "--user", "root"])
+        cli.main(["--yes", "--user", "root"], Selection.from_environment())
     assert {"slirp4netns", "next"} <= set(os.listdir(installed))

@@ -13,6 +13,7 @@ import pytest
 from labkit.base.environment.trace_pages import recorded
 from labkit.base.errors import Conflict, NotFound
 from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.cluster.kube.scheduler.filters import FILTERS
 from labkit.cluster.kube.scheduler.scores import SCORES
 from labkit.cluster.raft import node as raft_node
@@ -53,7 +54,7 @@ def own_home(tmp_path, monkeypatch):
 
 def source(*args):
     surface = BufferSurface()
-    assert run(args, surface, "labkit source") == 0
+    assert run(args, surface, "labkit source", Selection.from_environment()) == 0
     return surface.stdout
 
 

@@ -21,10 +21,9 @@ from labkit.client.targets.views import load_source
 
 @contextmanager
 def guarded(
-    journal: DisturbanceJournal, *arguments: str, selection: Selection | None = None
+    journal: DisturbanceJournal, *arguments: str, selection: Selection
 ) -> Iterator[None]:
     """Run the guard, with the arguments of `_main`, while the block lasts."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     process = subprocess.Popen(
         [sys.executable, "-P", "-m", __name__, *arguments],
         env=selection.environment(),

@@ -26,18 +26,16 @@ def _lab_config_dir(paths: LabPaths) -> Path:
     return paths.home / "docker-config"
 
 
-def hides_own_config(selection: Selection | None = None) -> bool:
+def hides_own_config(selection: Selection) -> bool:
     """Return whether the lab's directory would replace a chosen one, or hide logins or proxies."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     if os.getenv("DOCKER_CONFIG"):
         return selection.engine.config_dir != _lab_config_dir(selection.paths)
     config = selection.engine.load_config()
     return any(config.get(key) for key in _MAY_HOLD_SECRETS)
 
 
-def write_lab_config(selection: Selection | None = None) -> Path:
+def write_lab_config(selection: Selection) -> Path:
     """Bring the lab's directory up to date and return it. Raises CommandError."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     directory = _lab_config_dir(selection.paths)
     try:
         with locked(directory / "config.json"):

@@ -39,31 +39,27 @@ _KEYS = frozenset({"from", "host", "skip-tls-verify", *_FILES})
 _BYTES_MAX = 10 * 1024 * 1024
 
 
-def context_dirs(name: str, selection: Selection | None = None) -> tuple[Path, Path]:
+def context_dirs(name: str, selection: Selection) -> tuple[Path, Path]:
     """Return the directories of a context's metadata and of its certificates."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     key = hashlib.sha256(name.encode()).hexdigest()
     root = selection.engine.config_dir / "contexts"
     return root / "meta" / key, root / "tls" / key
 
 
-def all_contexts(selection: Selection | None = None) -> dict[str, dict[str, Any]]:
+def all_contexts(selection: Selection) -> dict[str, dict[str, Any]]:
     """Return the lab's nodes and the stored contexts, which hide nodes of the same name."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     return node_contexts(selection.paths) | selection.engine.read_contexts()
 
 
-def is_node(name: str, selection: Selection | None = None) -> bool:
+def is_node(name: str, selection: Selection) -> bool:
     """Return whether a context's name means a node of the lab."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     return name in node_contexts(selection.paths) and (
         selection.engine.defaults_to_lab or not _exists(name, selection)
     )
 
 
-def load_context(name: str, selection: Selection | None = None) -> dict[str, Any]:
+def load_context(name: str, selection: Selection) -> dict[str, Any]:
     """Return a context's metadata. Raises CommandError with the Docker CLI's message."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     metadata = all_contexts(selection).get(name)
     if metadata is None:
         meta_dir, _ = context_dirs(name, selection)
@@ -270,9 +266,8 @@ def _remove(call: Call, name: str, current: str) -> None:
         shutil.rmtree(directory, ignore_errors=True)
 
 
-def set_current(name: str, selection: Selection | None = None) -> None:
+def set_current(name: str, selection: Selection) -> None:
     """Select a context: a node in the lab, another in Docker's file. Raises CommandError."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     if is_node(name, selection):
         select_node(name, selection.paths)
         return

@@ -110,9 +110,8 @@ def _decode_auth(server: str, entry: Mapping[str, Any]) -> Credentials:
     return Credentials(server, user, password.strip("\0"), token)
 
 
-def credentials_for(server: str, selection: Selection | None = None) -> Credentials | None:
+def credentials_for(server: str, selection: Selection) -> Credentials | None:
     """Return the credentials for the registry key `server`, from its helper if it has one."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     config = selection.engine.load_config()
     helper = _helper(config, server)
     if helper:
@@ -148,9 +147,8 @@ def _from_helper(helper: str, server: str, selection: Selection) -> Credentials 
     return Credentials(server, user, secret)
 
 
-def all_credentials(selection: Selection | None = None) -> dict[str, Credentials]:
+def all_credentials(selection: Selection) -> dict[str, Credentials]:
     """Return the credentials of all registries, because a build may pull from any of them."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     config = selection.engine.load_config()
     auths = config.get("auths")
     names = [name for name in auths if isinstance(name, str)] if isinstance(auths, dict) else []
@@ -179,13 +177,12 @@ def encode_header(value: Any) -> str:
 
 
 @contextmanager
-def registry_login(domain: str, selection: Selection | None = None) -> Iterator[dict[str, str]]:
+def registry_login(domain: str, selection: Selection) -> Iterator[dict[str, str]]:
     """Yield the X-Registry-Auth header for a request about an image in `domain`.
 
     A removed Docker Desktop leaves the name of its helper, and most images need no login. So a
     helper's failure makes the request anonymous, and is reported only if the registry refuses that.
     """
-    selection = selection or Selection.from_environment()  # AMBIENT
     credentials, failure = None, ""
     try:
         credentials = credentials_for(INDEX_SERVER if domain == "docker.io" else domain, selection)
@@ -199,25 +196,22 @@ def registry_login(domain: str, selection: Selection | None = None) -> Iterator[
         raise
 
 
-def auth_header(domain: str, selection: Selection | None = None) -> dict[str, str]:
+def auth_header(domain: str, selection: Selection) -> dict[str, str]:
     """Return the header of `registry_login`."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     with registry_login(domain, selection) as header:
         return header
 
 
-def auth_headers(selection: Selection | None = None) -> dict[str, str]:
+def auth_headers(selection: Selection) -> dict[str, str]:
     """Return the X-Registry-Config header for a build."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     auth_configs = {
         name: credentials.fields() for name, credentials in all_credentials(selection).items()
     }
     return {"X-Registry-Config": encode_header(auth_configs)}
 
 
-def header_fields(selection: Selection | None = None) -> dict[str, str]:
+def header_fields(selection: Selection) -> dict[str, str]:
     """Return the configuration's custom HttpHeaders, except User-Agent."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     headers = selection.engine.load_config().get("HttpHeaders")
     if not isinstance(headers, dict):
         return {}
@@ -228,9 +222,8 @@ def header_fields(selection: Selection | None = None) -> dict[str, str]:
     }
 
 
-def proxy_arguments(address: str, selection: Selection | None = None) -> dict[str, str]:
+def proxy_arguments(address: str, selection: Selection) -> dict[str, str]:
     """Return the build arguments from `proxies`, each name in upper and lower case."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     if selection.engine.defaults_to_lab and (os.getenv("https_proxy") or os.getenv("HTTPS_PROXY")):
         return {}  # a lesson's packages come through the lab's index, which uses the shell's proxy
     proxies = selection.engine.load_config().get("proxies")
@@ -249,10 +242,9 @@ def proxy_arguments(address: str, selection: Selection | None = None) -> dict[st
 
 
 def add_proxy_variables(
-    config: dict[str, Any], address: str, selection: Selection | None = None
+    config: dict[str, Any], address: str, selection: Selection
 ) -> None:
     """Add the variables from `proxies` to a container's configuration, unless it sets them."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     own_names = {entry.partition("=")[0] for entry in config.get("Env") or ()}
     for name, value in proxy_arguments(address, selection).items():
         if name not in own_names and not _is_set_aside(name, selection):
@@ -268,9 +260,8 @@ def _is_set_aside(name: str, selection: Selection) -> bool:
 # -- storing credentials -------------------------------------------------------------------
 
 
-def plaintext_store_path(server: str, selection: Selection | None = None) -> Path | None:
+def plaintext_store_path(server: str, selection: Selection) -> Path | None:
     """Return the file that would store this registry's password unencrypted; None with a helper."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     return (
         None
         if _helper(selection.engine.load_config(), server)
@@ -278,9 +269,8 @@ def plaintext_store_path(server: str, selection: Selection | None = None) -> Pat
     )
 
 
-def store(found: Credentials, selection: Selection | None = None) -> None:
+def store(found: Credentials, selection: Selection) -> None:
     """Save credentials. Raises CommandError if the helper or the write fails."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     config = selection.engine.read_config()
     helper = _helper(config, found.server)
     if helper:
@@ -313,9 +303,8 @@ def store(found: Credentials, selection: Selection | None = None) -> None:
         )
 
 
-def erase(server: str, selection: Selection | None = None) -> None:
+def erase(server: str, selection: Selection) -> None:
     """Delete a registry's credentials under every spelling of its address."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     config = selection.engine.read_config()
     key = registry_key(server)
     spellings = [server]
@@ -340,9 +329,8 @@ def erase(server: str, selection: Selection | None = None) -> None:
 
 
 @contextmanager
-def config_lock(selection: Selection | None = None) -> Iterator[None]:
+def config_lock(selection: Selection) -> Iterator[None]:
     """Exclude other labkit commands that change config.json. Raises CommandError."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     path = selection.engine.config_dir / "config.json"
     try:
         with locked(path):
@@ -351,9 +339,8 @@ def config_lock(selection: Selection | None = None) -> Iterator[None]:
         raise CommandError(f"open {path}: {(error.strerror or '').lower()}") from None
 
 
-def write_config(config: Mapping[str, Any], selection: Selection | None = None) -> None:
+def write_config(config: Mapping[str, Any], selection: Selection) -> None:
     """Replace config.json atomically, keeping its mode; a new file gets mode 0600."""
-    selection = selection or Selection.from_environment()  # AMBIENT
     path = selection.engine.config_dir / "config.json"
     pruned = {key: value for key, value in config.items() if value != {} or key == "auths"}
     try:

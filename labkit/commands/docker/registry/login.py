@@ -73,7 +73,9 @@ def _credentials_from_flags(call: Call) -> tuple[str, str]:
         password = read_stream(call.surface.stdin, "stdin").decode(errors="replace").rstrip("\r\n")
         if not password:
             raise CommandError("password is empty")
-    note("password", None, user=user, password=password)  # a replay cannot answer the prompts
+    note(
+        "password", None, user=user, password=password, paths=call.selection.paths
+    )  # a replay cannot answer the prompts
     return user, password
 
 

@@ -12,6 +12,7 @@ from shlex import quote
 
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.output.sanitize import for_terminal
+from labkit.client.selection import Selection
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.subcommand_dispatch import run_subcommand
 from labkit.commands.surface import Surface
@@ -144,9 +145,11 @@ TABLE = Tree(
 )
 
 
-def main(argv: Sequence[str], surface: Surface | None = None) -> int:
+def main(argv: Sequence[str], surface: Surface | None = None, *, selection: Selection) -> int:
     """Run `labkit course`. Raises LabkitError."""
-    return run_subcommand(TABLE, argv or ["ls"], "labkit.instructor.authoring.course", surface)
+    return run_subcommand(
+        TABLE, argv or ["ls"], "labkit.instructor.authoring.course", surface, selection=selection
+    )
 
 
 def _say(call: Call, *lines: str) -> None:

@@ -149,7 +149,11 @@ def run(call: Call) -> int:
     target = report_path(call).absolute()
     if not os.access(target.parent, os.W_OK):
         raise CommandError(f"cannot write a report in {target.parent}", hint="add --output FILE")
-    anonymizer, results, started = Anonymizer(), Results(call.surface.out), time.monotonic()
+    anonymizer, results, started = (
+        Anonymizer(call.selection.paths),
+        Results(call.surface.out),
+        time.monotonic(),
+    )
     call.surface.out("Testing this machine in a temporary lab. Ctrl-C stops and removes it.\n")
     for error in remove_abandoned_labs():
         results.say(error)

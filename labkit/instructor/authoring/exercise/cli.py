@@ -8,6 +8,7 @@ from shlex import quote
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.output.sanitize import for_terminal
+from labkit.client.selection import Selection
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.subcommand_dispatch import run_subcommand
 from labkit.grading.runner import open_grader
@@ -88,9 +89,9 @@ _DELIVERIES = {
 }
 
 
-def main(argv: Sequence[str]) -> int:
+def main(argv: Sequence[str], selection: Selection) -> int:
     """Run `labkit exercise`. Raises LabkitError."""
-    return run_subcommand(TABLE, argv, "labkit.instructor.authoring.exercise")
+    return run_subcommand(TABLE, argv, "labkit.instructor.authoring.exercise", selection=selection)
 
 
 def new(call: Call) -> None:

@@ -11,12 +11,12 @@ from contextlib import suppress
 from pathlib import Path
 
 from labkit.base.files.stored_file import replace_file
-from labkit.base.lab.paths import LabPaths
 from labkit.base.output.listing import abbreviate
 from labkit.grading.replay.saved_outputs import output_text
 from labkit.grading.sandbox.interface import Shell
 from labkit.grading.sandbox.plan import STUDENT_HOME
 from labkit.lessons.checks.exercise import Exercise
+from labkit.records.course.course_copy import learner_lab
 from labkit.records.course.course_directory import builtin_course
 from labkit.records.course.editions import Editions
 from labkit.records.course.notebook_file import Cell, read_notebook
@@ -102,7 +102,7 @@ def _undeclared(exercise: Exercise) -> list[str]:
 
 def _record(exercise: Exercise) -> Path:
     digest = hashlib.sha256(ascii((exercise.name, _answers(exercise))).encode()).hexdigest()
-    return LabPaths.from_environment().own.home / "solution-files" / digest
+    return learner_lab().home / "solution-files" / digest
 
 
 def _watched(exercise: Exercise) -> dict[str, bool]:

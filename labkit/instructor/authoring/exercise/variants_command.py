@@ -96,7 +96,7 @@ def _start(call: Call, exercise: Exercise, offers: list[Offer], name: str) -> No
         replace_file(file, incident.file.read_bytes())
         incident = load_incidents(file)[incident.name]
         state |= {"file": str(file), "incident": incident.name}
-    resume_lesson()
+    resume_lesson(call.selection.paths)
     call.client.wake = ensure_daemon
     drill = Drill(seed, (name,), incident.suffix, declared_in=incident)
     drills.begin(call, drill, str(parent), **state)

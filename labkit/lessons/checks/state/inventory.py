@@ -80,9 +80,8 @@ def take_inventory(docker: BoundedHttpClient, lab: BoundedHttpClient) -> Invento
     return Inventory(items, is_complete)
 
 
-def selected_inventory(paths: LabPaths | None = None) -> Inventory:
+def selected_inventory(paths: LabPaths) -> Inventory:
     """List the objects of a lab, without starting it."""
-    paths = paths or LabPaths.from_environment()  # AMBIENT
     if not paths.lab_socket.exists():  # a lab that has never run is empty
         return Inventory({}, is_complete=not paths.host_data("default").exists())
     return take_inventory(_client(paths.docker_socket), _client(paths.lab_socket))

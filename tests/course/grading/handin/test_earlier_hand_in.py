@@ -6,6 +6,7 @@ from contextlib import closing
 
 import pytest
 
+from labkit.client.selection import Selection
 from labkit.grading.submissions.receipt import RECEIPT_FILE
 from labkit.instructor.gradebook import grade_cli
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
@@ -56,7 +57,9 @@ def test_only_work_without_a_record_is_listed_for_a_newer_goal(own_lab, tmp_path
     unrecorded = path.read_text().replace('"variants"', '"other"').replace('"judged_by"', '"more"')
     (handed_in / "released.ipynb").write_text(unrecorded)
     paths = ["--submissions", str(handed_in), "--out", str(tmp_path / "grades")]
-    assert grade_cli.main([str(ROOT / "exercises" / NAME), *paths]) == 0
+    assert (
+        grade_cli.main([str(ROOT / "exercises" / NAME), *paths], Selection.from_environment()) == 0
+    )
     recorded, released = sorted(
         GradeDirectory(tmp_path / "grades").grades(), key=lambda row: row.student
     )

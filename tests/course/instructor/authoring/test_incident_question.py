@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from labkit.base.lab.paths import LabPaths
 from labkit.grading.handin.hint_counts import EXPLAIN, count_hint
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
@@ -57,8 +58,8 @@ def test_a_course_asks_for_an_explanation(tmp_path):
         folder = tmp_path / student / "exercises" / NAME
         seeds[student] = solve(folder / f"{NAME}.ipynb")
         if student == "late":
-            count_hint(NAME, "incident_repair", 1, folder)
-            count_hint(NAME, EXPLAIN, directory=folder)
+            count_hint(NAME, "incident_repair", 1, folder, paths=LabPaths.from_environment())
+            count_hint(NAME, EXPLAIN, directory=folder, paths=LabPaths.from_environment())
         assert "10 of 10" in labkit("handin", folder)
         Path(folder, f"{NAME}.zip").rename(tmp_path / "in" / f"{student}.zip")
         settings = (term / "course.toml").read_text()

@@ -124,7 +124,7 @@ def test_work_outlasts_typos_kernels_and_parts(setting, request, monkeypatch):
 
     words = tab.run("p2", "look").splitlines()  # the part again, from its top
     assert {"data", "Howdy", "last"}.intersection(words) == {"data", "Howdy"}
-    assert bool(all_labs()) == (setting == "on")
+    assert bool(all_labs(LabPaths.from_environment())) == (setting == "on")
 
 
 def test_a_part_that_was_started_again_is_not_said_to_be_as_it_was_left(tab):
@@ -247,7 +247,7 @@ def test_a_chapter_that_ends_by_leaving_can_be_taken_again(request, monkeypatch)
 
 def test_a_damaged_journal_is_recovered_from_the_progress(tab):
     tab.run("p1", "page", "volume", "function", typed="Howdy")
-    [lab] = all_labs()
+    [lab] = all_labs(LabPaths.from_environment())
     journal_path(lab.owner, lab.paths).write_text("{")
     tab.restart()
     assert "as you left it in part 1" in tab.run("p1")

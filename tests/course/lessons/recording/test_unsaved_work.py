@@ -8,6 +8,7 @@ from contextlib import closing
 import pytest
 
 from labkit.client.engine_api import EngineApi
+from labkit.client.selection import Selection
 from labkit.lessons.checks.report import MIME_TYPE
 from tests.course.conftest import remove_everything
 from tests.support.learners.kernel import Kernel
@@ -85,7 +86,7 @@ def test_check_and_hint_know_the_exercise_after_cd(kernel):
 
 
 def test_an_object_of_another_program_is_named(kernel, private_lab):
-    with closing(EngineApi(f"unix://{private_lab.docker_socket}")) as other:
+    with closing(EngineApi.of_lab(Selection(private_lab))) as other:
         other.json("POST", "/networks/create", {"Name": "foreign"})
     assert warnings(kernel) == ["network foreign was created between two cells, by no cell"]
 

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from labkit.client import Client
+from labkit.client.selection import Selection
 from labkit.commands.compose import main
 from labkit.commands.surface import BufferSurface
 from tests.lab.conftest import Lab
@@ -20,7 +21,7 @@ class Composer:
     def __init__(self, lab: Lab, folder: Path) -> None:
         self.lab = lab
         self.folder = folder
-        self.client = Client(f"unix://{lab.paths.docker_socket}")
+        self.client = Client.of_lab(Selection(lab.paths))
         self.err = ""
         self.hints: list[str] = []
 

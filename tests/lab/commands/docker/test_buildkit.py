@@ -14,12 +14,13 @@ from pathlib import Path
 import pytest
 
 from labkit.client import Client
-from labkit.client.ownership.actor import acting_for
 from labkit.client.ownership.removal import remove
+from labkit.client.selection import Selection
 from labkit.commands.docker.dispatch import main
 from labkit.commands.docker.image import build_context
 from labkit.commands.surface import BufferSurface
 from tests.lab.conftest import Lab
+from tests.support.acting import acting_for
 from tests.support.differential import dockerfiles, recording
 
 pytestmark = pytest.mark.slow
@@ -57,7 +58,7 @@ def project(clean_lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.delenv("DOCKER_BUILDKIT", raising=False)
     monkeypatch.setenv("LABKIT_HOME", str(clean_lab.paths.home))
     monkeypatch.setenv("LABKIT_RUN", str(clean_lab.paths.run))
-    client = Client(clean_lab.env["DOCKER_HOST"])
+    client = Client(Selection.from_environment(), clean_lab.env["DOCKER_HOST"])
     result = Project(client, tmp_path / "context")
     result.path.mkdir()
     dockerfiles.write_context(result.path)
@@ -280,7 +281,7 @@ def test_a_chapters_cleanup_removes_only_the_steps_that_it_built(project: Projec
     project.cached(own)
     with acting_for("chapter:05", "step"):
         project.cached(f"{own}RUN touch /more", "-q", "-t", "lesson")
-    assert remove("chapter:05").failed == []
+    assert remove("chapter:05", selection=Selection.from_environment()).failed == []
     assert project.cached(f"{own}RUN touch /more") == ["COPY"]
 
 

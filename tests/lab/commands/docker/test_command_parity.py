@@ -16,6 +16,7 @@ from typing import Any
 import pytest
 
 from labkit.client import Client
+from labkit.client.selection import Selection
 from labkit.commands.docker import COMMANDS
 from labkit.commands.docker.tables.swarm import SWARM_COMMANDS
 from labkit.commands.docker_cli import main
@@ -130,7 +131,7 @@ def _real(lab: Lab, args: list[str], given: str) -> tuple[int, str, str]:
 
 def _ours(lab: Lab, args: list[str], given: str) -> tuple[int, str, str]:
     surface = BufferSurface(stdin=io.BytesIO(given.encode()), answers=[given] if given else None)
-    client = Client(f"unix://{lab.paths.docker_socket}")
+    client = Client.of_lab(Selection(lab.paths))
     try:
         code = main(args, client=client, surface=surface, cwd=lab.folder)
     finally:

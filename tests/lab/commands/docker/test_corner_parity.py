@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from labkit.client import Client
+from labkit.client.selection import Selection
 from labkit.commands.docker_cli import main
 from labkit.commands.surface import BufferSurface
 from tests.lab.conftest import Lab
@@ -75,7 +76,7 @@ def _fresh(engine: Engine) -> None:
 
 def _ours(engine: Engine, args: list[str]) -> Answer:
     surface = BufferSurface(stdin=io.BytesIO(b""))
-    client = Client(f"unix://{engine.socket}")
+    client = Client(Selection.from_environment(), f"unix://{engine.socket}")
     try:
         code = main(args, client=client, surface=surface, cwd=engine.folder)
     finally:

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from labkit.client import Client
+from labkit.client.selection import Selection
 from labkit.commands.docker_cli import main
 from labkit.commands.surface import BufferSurface
 from tests.lab.conftest import Lab
@@ -81,7 +82,7 @@ def _tree(folder: Path) -> list[tuple[str, str]]:
 
 
 def _ours(lab: Lab, folder: Path, args: list[str]) -> int:
-    client = Client(f"unix://{lab.paths.docker_socket}")
+    client = Client.of_lab(Selection(lab.paths))
     try:
         surface = BufferSurface(stdin=io.BytesIO(b""))
         return main(["cp", *args], client=client, surface=surface, cwd=folder)
@@ -157,7 +158,7 @@ def test_export_and_save_do_not_replace_a_special_file(
     clean_lab.ok("create", "--name", "c1", "busybox", "true")
     os.mkfifo(tmp_path / "pipe")
     (tmp_path / "link").symlink_to("/dev/null")
-    client = Client(f"unix://{clean_lab.paths.docker_socket}")
+    client = Client.of_lab(Selection(clean_lab.paths))
     actual_name = "c1" if command == "export" else "busybox"
     for name, kind in (("pipe", "named pipe"), ("link", "symbolic link"), (".", "directory")):
         surface = BufferSurface(stdin=io.BytesIO(b""))

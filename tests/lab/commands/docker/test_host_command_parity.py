@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from labkit.client import Client
+from labkit.client.selection import Selection
 from labkit.commands.docker_cli import main
 from labkit.commands.surface import BufferSurface
 from tests.lab.conftest import Lab
@@ -54,7 +55,7 @@ def _folder(lab: Lab, name: str) -> Path:
 def _ours(args: list[str], given: str) -> tuple[int, str, str]:
     """Our command line in this process, which stands in the folder that the caller chose."""
     surface = BufferSurface(stdin=io.BytesIO(given.encode()), answers=[given] if given else None)
-    client = Client.from_environment()
+    client = Client.selected(Selection.from_environment())
     try:
         code = main(args, client=client, surface=surface, cwd=Path.cwd())
     finally:

@@ -24,6 +24,7 @@ import pytest
 
 from labkit.base.polling import wait_until
 from labkit.client.diagnosis.findings import Report
+from labkit.client.selection import Selection
 from labkit.commands.explain.survey import explain_lab
 from labkit.commands.lab import gateway
 from labkit.practice.drills.catalog import FAULTS
@@ -78,7 +79,7 @@ def asking(observe: Callable[[], Any] = lambda: None) -> Iterator[list[Answer]]:
     def ask() -> None:
         while not is_over.wait(INTERVAL_S):
             asked_s, before = time.time(), observe()
-            report = explain_lab()
+            report = explain_lab(selection=Selection.from_environment())
             answers.append(Answer(asked_s, report, before, observe()))
 
     with ThreadPoolExecutor(1) as pool:
@@ -158,7 +159,10 @@ def act(name: str, parent: Path, action: str) -> Answer:
             runner.remove()
     asked_s, report = time.time(), Report("nothing")
     if action == "inject":
-        report = explain_lab(drill.values["app"] if drill.scene.name == "kubernetes" else "")
+        report = explain_lab(
+            drill.values["app"] if drill.scene.name == "kubernetes" else "",
+            selection=Selection.from_environment(),
+        )
     return Answer(asked_s, report, None, None)
 
 
@@ -234,7 +238,7 @@ def test_every_drill(lab: Lab, tmp_path: Path, scene: str) -> None:
     names = [n for n, (s, fault) in FAULTS.items() if s.name == scene and not fault.is_task]
     if scene == "kubernetes":  # what all drills share is set up once, not by six at a time
         assert lab.request("POST", "/v1/kube", {"nodes": 0, "hollow": 0}, lab=True)[0] == 200
-        gateway.enable(str(lab.paths.kubeconfig))
+        gateway.enable(str(lab.paths.kubeconfig), selection=Selection.from_environment())
     # A Swarm drill makes the lab host a swarm of its own.
     assert_follows_drills(names, tmp_path, jobs=1 if scene == "swarm" else 6)
 

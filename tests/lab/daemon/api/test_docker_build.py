@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from labkit.client import Client
+from labkit.client.selection import Selection
 from labkit.commands.docker_cli import main
 from labkit.commands.surface import BufferSurface
 from tests.lab.commands.docker.test_command_parity import _ours
@@ -529,7 +530,7 @@ def test_a_failed_step_is_found_in_the_dockerfile(
     hints: list[str] = []
     surface = BufferSurface()
     surface.hint = hints.append  # type: ignore[attr-defined]
-    client = Client(f"unix://{lab.paths.docker_socket}")
+    client = Client.of_lab(Selection(lab.paths))
     with contextlib.closing(client):
         result = main(["build", str(tmp_path)], client=client, surface=surface, cwd=tmp_path)
     assert result == code

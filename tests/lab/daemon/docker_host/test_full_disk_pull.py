@@ -18,6 +18,7 @@ import pytest
 
 from labkit.base.lab.paths import LabPaths
 from labkit.client import Client, ensure_daemon
+from labkit.client.selection import Selection
 from labkit.client.shutdown import take_down
 from labkit.daemon.api.registry.storage import Storage
 from tests.lab.conftest import ROOT
@@ -109,7 +110,7 @@ def small_disk(short_tmp: Path) -> Iterator[LabPaths]:
 def test_a_pull_that_fills_the_disk_ends_with_an_error_line(
     small_disk: LabPaths, registry: str, name: str
 ) -> None:
-    client = Client(f"unix://{small_disk.docker_socket}", timeout_s=60)
+    client = Client.of_lab(Selection(small_disk), timeout_s=60)
     try:
 
         def pull(word: str) -> list[dict[str, object]]:

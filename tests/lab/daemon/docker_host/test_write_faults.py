@@ -13,6 +13,7 @@ import pytest
 from labkit.base.errors import LabkitError
 from labkit.base.polling import wait_until
 from labkit.client.engine_api import EngineApi
+from labkit.client.selection import Selection
 from tests.lab.conftest import private_lab
 from tests.support.seed import SEED
 from tests.support.write_faults import FAULTS, check_each, chosen_writes
@@ -48,7 +49,7 @@ class Engine:
         path, _, query = target.partition("?")
         content = {"body": body} if isinstance(body, bytes) else {"json": body}
         parameters = dict(pair.split("=", 1) for pair in query.split("&") if pair)
-        api = EngineApi(f"unix://{self.lab.paths.docker_socket}", timeout_s=TIMEOUT_S)
+        api = EngineApi.of_lab(Selection(self.lab.paths), timeout_s=TIMEOUT_S)
         with contextlib.closing(api):
             response = api.request(method, path, query=parameters, **content)
         if b'"errorDetail"' in response.body and method == "POST":  # a stream has status 200

@@ -18,6 +18,7 @@ import pytest
 import yaml
 
 from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.commands.kubectl import main
 from labkit.commands.surface import BufferSurface
 from labkit.daemon.http.certificates import Authority
@@ -231,7 +232,9 @@ def ours(lab, *args, config=None):
     """What our client says, and what it would look at next."""
     surface = BufferSurface(stdin=io.BytesIO())
     args = ("--kubeconfig", str(config or lab.paths.kubeconfig), *args)
-    main(args, surface=surface, cwd=lab.folder, paths=LabPaths(lab.folder, lab.folder))
+    main(
+        args, surface=surface, cwd=lab.folder, selection=Selection(LabPaths(lab.folder, lab.folder))
+    )
     return surface.stdout + surface.stderr, " ".join(surface.hints)
 
 

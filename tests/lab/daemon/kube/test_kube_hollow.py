@@ -10,6 +10,7 @@ import pytest
 
 from labkit.client.kube import KubeClient
 from labkit.client.kubeconfig import read_context
+from labkit.client.selection import Selection
 from labkit.controller import NEW, Running, Write
 from tests.lab.conftest import Lab
 
@@ -78,8 +79,10 @@ def a_controller_of_ones_own_keeps_pods_there(lab, kubectl):
             assert time.monotonic() < end, (names(), list(running.told))
             time.sleep(0.1)
 
-    context = read_context(lab.paths, config=str(lab.paths.kubeconfig))
-    running = Running(lambda: KubeClient(context), reconcile)
+    context = read_context(Selection(lab.paths), config=str(lab.paths.kubeconfig))
+    running = Running(
+        lambda: KubeClient(context, selection=Selection.from_environment()), reconcile
+    )
     try:
         subprocess.run([*kubectl, "apply", "-f", "-"], check=True, input=PODSET.encode())
         until(["pod/own-0", "pod/own-1"])

@@ -11,11 +11,13 @@ import shlex
 import shutil
 import subprocess
 import threading
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.daemon.controlplane.supervisor import ControlProcesses
 
 pytestmark = pytest.mark.skipif(shutil.which("kubectl") is None, reason="needs kubectl")
@@ -240,7 +242,12 @@ def ours(cluster, monkeypatch, tmp_path):
         surface = BufferSurface(stdin=io.BytesIO(stdin.encode()))
         paths = LabPaths(tmp_path, tmp_path)
         run.hints = surface.hints
-        code = main(args, surface=surface, cwd=tmp_path, paths=paths)
+        code = main(
+            args,
+            surface=surface,
+            cwd=tmp_path,
+            selection=replace(Selection.from_environment(), paths=paths),
+        )
         return code, surface.stdout, surface.stderr
 
     return run
@@ -364,7 +371,12 @@ def test_completion_offers_commands_kinds_and_object_names(
     monkeypatch.setenv("KUBECONFIG", cluster["KUBECONFIG"])
     *tokens, current = line.split(" ")
     by_name = {}
-    completions = complete(tokens, current, paths=LabPaths(tmp_path, tmp_path), known=by_name)
+    completions = complete(
+        tokens,
+        current,
+        selection=replace(Selection.from_environment(), paths=LabPaths(tmp_path, tmp_path)),
+        known=by_name,
+    )
     assert [item.text for item in completions] == [word]
     for client in by_name.values():
         client.close()

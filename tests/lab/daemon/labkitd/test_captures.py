@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from labkit.client import LabClient
+from labkit.client.selection import Selection
 from labkit.commands.lab.capture import run as capture
 from labkit.commands.surface import BufferSurface
 from tests.lab.conftest import Lab
@@ -75,7 +76,7 @@ def test_the_command_writes_what_wireshark_reads(lab: Lab, tmp_path: Path) -> No
     file = tmp_path / "web.pcap"
     surface = BufferSurface()
     args = ["client", "tcp", "port", "80", "-w", str(file), "--"]
-    client = LabClient(f"unix://{lab.paths.lab_socket}")
+    client = LabClient(Selection(lab.paths))
     fetch = ["env", f"DOCKER_HOST=unix://{lab.paths.docker_socket}", "docker", "exec", "client",
              "wget", "-q", "-O", "-", "http://web/"]  # fmt: skip
     assert capture([*args, *fetch], client, surface) == 1  # there is no such page

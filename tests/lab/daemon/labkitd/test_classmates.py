@@ -20,7 +20,8 @@ pytestmark = [pytest.mark.root, pytest.mark.other_ids, pytest.mark.slow]
 SERVE = "echo page > /tmp/index.html; httpd -f -h /tmp"
 FORWARD = """\
 from labkit.client import LabClient
-lab = LabClient("unix://run/labkit.sock")
+from labkit.client.selection import Selection
+lab = LabClient(Selection.from_environment(), "unix://run/labkit.sock")
 print(lab.json("POST", "/v1/containers/web/forward", body={"port": 80})["port"])"""
 DEBUGGER = """\
 import sys, debugpy

@@ -10,6 +10,7 @@ import pytest
 
 from labkit.base.errors import LabkitError
 from labkit.client import LabClient
+from labkit.client.selection import Selection
 from labkit.jupyter.magics.open_port import published_port
 from tests.lab.conftest import Lab
 
@@ -41,7 +42,7 @@ def _web(lab: Lab, name: str, *flags: str) -> str:
 def client(lab: Lab) -> LabClient:
     if not _docker(lab, "network", "ls", "-q", "--filter", "name=bridge"):
         pytest.skip("this lab has no networks")
-    return LabClient(f"unix://{lab.paths.lab_socket}")
+    return LabClient(Selection(lab.paths))
 
 
 def _forward(client: LabClient, name: str, port: object) -> int:

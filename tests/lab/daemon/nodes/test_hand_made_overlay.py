@@ -8,6 +8,7 @@ from functools import partial
 import pytest
 
 from labkit.client import LabClient
+from labkit.client.selection import Selection
 from labkit.commands.lab.capture import table_of
 from labkit.lessons.checks.state.bounded_http import BoundedHttpClient, connect_unix
 from labkit.lessons.checks.state.errors import Missing
@@ -35,7 +36,7 @@ def lab() -> Iterator[Lab]:
 
 @pytest.fixture
 def client(lab: Lab) -> Iterator[LabClient]:
-    api_client = LabClient(f"unix://{lab.paths.lab_socket}")
+    api_client = LabClient(Selection(lab.paths))
     yield api_client
     api_client.close()
 

@@ -17,9 +17,10 @@ pytestmark = [
 IN_LESSON = """
 import os, pathlib, sys
 from labkit.records.labs.labs import lab_of
-from labkit.client.lesson_labs import select
-select(lab_of(sys.argv[1], pathlib.Path("/")))
-os.execv(sys.executable, [sys.executable, *sys.argv[2:]])
+from labkit.client.selection import Selection
+own = Selection.from_environment()
+lesson = own.in_lab(lab_of(sys.argv[1], pathlib.Path("/"), own.paths).paths)
+os.execve(sys.executable, [sys.executable, *sys.argv[2:]], lesson.environment())
 """
 FETCH = "from labkit.jupyter.magics.course_images import *; fetch_images(['busybox'])"
 PREFETCH = (

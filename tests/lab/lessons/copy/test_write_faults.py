@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import LabkitError
+from labkit.client.selection import Selection
 from labkit.instructor.authoring.course.cli import main
 from tests.support.write_faults import FAULTS, check_each, chosen_writes
 
@@ -30,7 +31,7 @@ SOME = [pytest.param(f, 4, marks=[*SLOW, pytest.mark.release], id=f"some-{f}") f
 
 
 def course(line):
-    assert not main(line.split())
+    assert not main(line.split(), selection=Selection.from_environment())
 
 
 def edit(path, change):

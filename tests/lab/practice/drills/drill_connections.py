@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from labkit.client.diagnosis.diagnose import diagnose
+from labkit.client.selection import Selection
 from labkit.practice.drills.runner import Runner
 from labkit.records.help_policy import set_unsolved_drill
 from tests.lab.client.connection_cases import check
@@ -61,5 +62,11 @@ def assert_is_diagnosed(runner: Runner) -> None:
     source, destination = case.split()[:2]
     namespace, _, source = source.rpartition(":")
     set_unsolved_drill(runner.paths, runner.drill.values["app"])
-    result = diagnose(source, destination, namespace=namespace, attempt=False)
+    result = diagnose(
+        source,
+        destination,
+        namespace=namespace,
+        attempt=False,
+        selection=Selection.from_environment(),
+    )
     assert runner.selection.help.is_practised(*result.texts)

@@ -6,8 +6,8 @@ from contextlib import ExitStack, closing
 import pytest
 
 from labkit.base.kubeapi.programs import find_program
+from labkit.base.lab.paths import LabPaths
 from labkit.client.kustomize import find_kubectl
-from labkit.client.lab_selection import selected
 from labkit.client.lesson_labs import use
 from labkit.client.ownership import record
 from labkit.client.selection import Selection
@@ -40,10 +40,11 @@ def batches():
 @pytest.fixture
 def practice(own, tmp_path, monkeypatch):
     monkeypatch.setenv("LABKIT_OFFLINE", "images")
-    lab = lab_of(PRACTICE, tmp_path)
-    with selected(lab):
-        use(lab)
-        yield lab
+    lab = lab_of(PRACTICE, tmp_path, LabPaths.from_environment())
+    for name, value in lab.environment().items():
+        monkeypatch.setenv(name, value)
+    use(lab)
+    return lab
 
 
 def build(stack, names, parent):
@@ -123,7 +124,9 @@ def test_a_drill_without_a_record_of_its_objects_takes_its_swarm_along(practice,
     with ExitStack() as stack:
         [runner] = build(stack, [name], tmp_path).values()
         owner = owner_of(runner.drill)
-        record.forget(owner, record.entries(owner))  # as if an earlier release had built it
+        record.forget(
+            owner, record.entries(owner, LabPaths.from_environment()), LabPaths.from_environment()
+        )  # as if an earlier release had built it
         runner.remove()
     assert run(practice.paths, "docker info --format {{.Swarm.LocalNodeState}}") == "inactive\n"
     shutil.rmtree(own.home / "trash")  # without a record, its files count as edited

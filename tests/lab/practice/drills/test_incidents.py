@@ -41,7 +41,9 @@ def own_control_plane(runner):
 
     def delete_cluster():  # a drill's own commands may not do that
         if "upstream-kubernetes" in runner.drill.needs:
-            with contextlib.closing(LabClient(timeout_s=None)) as client:
+            with contextlib.closing(
+                LabClient(Selection.from_environment(), timeout_s=None)
+            ) as client:
                 if client.json("GET", "/v1/kube")["state"] != "absent":
                     client.json("DELETE", "/v1/kube")
 

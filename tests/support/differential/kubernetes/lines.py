@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, TypeAlias
 
 from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.commands import kubectl
 from labkit.commands.surface import BufferSurface
 from tests.support.differential.kubernetes.answers import stable
@@ -47,7 +48,7 @@ def lab_client(kubeconfig: Path, directory: Path) -> Client:
     def run(args: list[str]) -> tuple[int, str, str]:
         surface, paths = BufferSurface(), LabPaths(directory / "home", directory / "run")
         argv = [f"--kubeconfig={kubeconfig}", *args]
-        code = kubectl.main(argv, surface=surface, cwd=directory, paths=paths)
+        code = kubectl.main(argv, surface=surface, cwd=directory, selection=Selection(paths))
         return code, surface.stdout, surface.stderr
 
     return run

@@ -10,8 +10,8 @@ import pytest
 
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.files.text_files import check_keys, decode, describe_unusual_whitespace
-from labkit.client.endpoint import load_config
 from labkit.client.kubeconfig import read_config
+from labkit.client.selection import Selection
 from labkit.commands.compose_file.document import parse
 from labkit.commands.compose_file.locate import read_source
 from labkit.commands.compose_file.nodes import Source
@@ -95,7 +95,7 @@ def test_every_file_reader_accepts_every_encoding(tmp_path, config, encoding):
     assert read_settings(put("daemon.json", '{"labels": ["a=é"]}')).labels == ("a=é",)
     assert Accounts(put("htpasswd", HASHED))._hashes.keys() == {"ana"}
     put("config.json", '{"auths": {"é": {}}}')
-    assert load_config() == {"auths": {"é": {}}}
+    assert Selection.from_environment().engine.load_config() == {"auths": {"é": {}}}
     assert read_config(put("kubeconfig", "current-context: é")) == {"current-context": "é"}
 
 
@@ -120,8 +120,8 @@ def test_a_blank_file_of_settings_sets_nothing(tmp_path, config):
     (tmp_path / "daemon.json").write_text(" \n")
     assert read_settings(tmp_path / "daemon.json").labels == ()
     config.write_text("")
-    store(Credentials("a", "u", "p"))
-    assert list(load_config()["auths"]) == ["a"]
+    store(Credentials("a", "u", "p"), Selection.from_environment())
+    assert list(Selection.from_environment().engine.load_config()["auths"]) == ["a"]
 
 
 def test_a_misspelt_key_gets_a_suggestion(tmp_path):
@@ -142,9 +142,9 @@ def test_a_misspelt_key_gets_a_suggestion(tmp_path):
 # -- what a library, or our own hurry, would do to a file with passwords ---------------------------
 
 CHANGES = [
-    lambda: store(Credentials("new.example", "u", "p")),
-    lambda: erase("old.example"),
-    lambda: set_current("lab"),
+    lambda: store(Credentials("new.example", "u", "p"), Selection.from_environment()),
+    lambda: erase("old.example", Selection.from_environment()),
+    lambda: set_current("lab", Selection.from_environment()),
 ]
 
 
@@ -163,11 +163,11 @@ def test_the_docker_config_stays_private_after_a_change(config, change):
     config.chmod(0o600)
     change()
     assert stat.S_IMODE(config.stat().st_mode) == 0o600
-    assert "k" in load_config()["auths"]
+    assert "k" in Selection.from_environment().engine.load_config()["auths"]
 
 
 def test_a_new_docker_config_has_mode_600(config):
-    set_current("lab")
+    set_current("lab", Selection.from_environment())
     assert stat.S_IMODE(config.stat().st_mode) == 0o600
 
 

@@ -16,6 +16,7 @@ from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.base.files.stored_file import lock_file, replace_file, replacing
 from labkit.base.lab.paths import LabPaths
 from labkit.client.kubeconfig import read_config
+from labkit.client.selection import Selection
 from labkit.commands import kubectl
 from labkit.commands.docker.registry import credentials
 from labkit.commands.surface import BufferSurface
@@ -79,7 +80,11 @@ def test_one_command_at_a_time_changes_the_exam(command, tmp_path, monkeypatch, 
 
 def test_concurrent_logins_are_all_stored(tmp_path, monkeypatch):
     monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
-    concurrently(lambda n: credentials.store(credentials.Credentials(f"r{n}.invalid", "u", "p")))
+    concurrently(
+        lambda n: credentials.store(
+            credentials.Credentials(f"r{n}.invalid", "u", "p"), Selection.from_environment()
+        )
+    )
     assert len(json.loads((tmp_path / "config.json").read_text())["auths"]) == 24
 
 
@@ -89,7 +94,11 @@ def test_concurrent_changes_reach_a_linked_kubeconfig(tmp_path, lab_paths, monke
     monkeypatch.setenv("KUBECONFIG", str(link))
     statuses = concurrently(
         lambda name: kubectl.main(
-            ["config", "set-context", name], surface=BufferSurface(), cwd=tmp_path, paths=lab_paths
+            ["config", "set-context", name],
+            surface=BufferSurface(),
+            cwd=tmp_path,
+            paths=lab_paths,
+            selection=Selection.from_environment(),
         )
     )
     assert set(statuses) == {0}

@@ -76,7 +76,7 @@ def selected(cluster, short_tmp, monkeypatch):
 
 
 def explained(*args):
-    return report_text(explain(args, BufferSurface(), "explain"))
+    return report_text(explain(args, BufferSurface(), "explain", Selection.from_environment()))
 
 
 def test_explain_claims_only_what_it_has_seen():

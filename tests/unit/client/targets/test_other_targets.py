@@ -8,9 +8,11 @@ import tarfile
 import pytest
 
 from labkit.base.errors import Conflict
+from labkit.base.lab.paths import LabPaths
 from labkit.client import ApiError, Client
 from labkit.client.kubeconfig import KubeContext
-from labkit.client.ownership import acting_for, record
+from labkit.client.ownership import record
+from labkit.client.selection import Selection
 from labkit.client.targets.selection import NeedsLab
 from labkit.client.targets.views import view_source
 from labkit.client.targets.workload_history import WorkloadWatcher
@@ -20,6 +22,7 @@ from labkit.views import VIEWS, render_static
 from labkit.views.apply.picture import apply_state
 from labkit.views.apply.state import steps_of
 from labkit.views.objects.state import moments
+from tests.support.acting import acting_for
 from tests.support.fake_lab import FakeLab, Response
 from tests.support.learners.writes import restore_all
 
@@ -45,7 +48,7 @@ def no_lab():
 
 
 def text_of(name, *args):
-    source = view_source(name, args, no_lab)
+    source = view_source(name, args, no_lab, Selection.from_environment())
     return source.note + render_static(name, source.client, source.words)[1]
 
 
@@ -59,7 +62,7 @@ def test_no_view_reads_the_lab_for_other_targets(engine, tmp_path, monkeypatch):
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
     for name in VIEWS:
         try:
-            sentence = view_source(name, [], no_lab).note
+            sentence = view_source(name, [], no_lab, Selection.from_environment()).note
         except NeedsLab as error:
             sentence = error.message
         assert "other.sock (DOCKER_HOST)" in sentence or "far.test (context far)" in sentence
@@ -67,9 +70,13 @@ def test_no_view_reads_the_lab_for_other_targets(engine, tmp_path, monkeypatch):
 
 def test_a_lab_node_keeps_the_views_of_the_whole_lab(engine, short_tmp, monkeypatch):
     monkeypatch.setenv("DOCKER_HOST", f"unix://{short_tmp}/run/nodes/alpha/docker.sock")
-    assert view_source("cluster", [], lambda: "lab") == ("lab", ["alpha"], "")
-    assert view_source("overlay", [], lambda: "lab").client == "lab"
-    assert "node alpha" in view_source("lifecycle", [], no_lab).note
+    assert view_source("cluster", [], lambda: "lab", Selection.from_environment()) == (
+        "lab",
+        ["alpha"],
+        "",
+    )
+    assert view_source("overlay", [], lambda: "lab", Selection.from_environment()).client == "lab"
+    assert "node alpha" in view_source("lifecycle", [], no_lab, Selection.from_environment()).note
 
 
 def test_the_lifecycle_and_checks_read_the_engines_events(engine):
@@ -83,10 +90,12 @@ def test_the_lifecycle_and_checks_read_the_engines_events(engine):
     engine.on("GET", "/events", Response(lines=events))
     assert "far" in text_of("lifecycle")
     assert engine.requests[-1].params["until"] == ["1577836800.123456"]  # the engine's clock
-    data = view_source("lifecycle", [], no_lab).client.json("GET", "/v1/views/lifecycle")
+    data = view_source("lifecycle", [], no_lab, Selection.from_environment()).client.json(
+        "GET", "/v1/views/lifecycle"
+    )
     states = [change["state"] for change in data["containers"][0]["history"]]
     assert states == ["created", "running", "paused"]
-    world = local_world("02-running-containers")
+    world = local_world("02-running-containers", selection=Selection.from_environment())
     assert "other.sock" in world.target
     with pytest.raises(NotGradableHere, match="another engine"):
         world.namespaces()
@@ -114,7 +123,9 @@ def test_layers_come_from_the_saved_image(engine):
     engine.on("GET", "/images/film/json", {"Id": "i", "Size": 1, "RepoTags": [], "RepoDigests": []})
     engine.on("GET", "/images/i/get", Response(body=tar_of(saved)))
     query = {"of": "film", "path": ["/data", "/etc"]}
-    data = view_source("layers", [], no_lab).client.json("GET", "/v1/views/layers", query=query)
+    data = view_source("layers", [], no_lab, Selection.from_environment()).client.json(
+        "GET", "/v1/views/layers", query=query
+    )
     top = data["layers"][1]
     assert (top["added"], top["replaced"], top["deleted"], top["wasted"]) == (1, 2, 1, 903)
     names = {
@@ -151,9 +162,10 @@ def chapter(engine, monkeypatch):
         *(
             record.OwnershipEntry("chapter:07", "", k, "", "ours", "", {"engine": "far"})
             for k in kinds
-        )
+        ),
+        paths=LabPaths.from_environment(),
     )
-    client = Client.from_environment()
+    client = Client.selected(Selection.from_environment())
     yield client
     client.close()
 

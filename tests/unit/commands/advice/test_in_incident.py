@@ -10,6 +10,7 @@ from unittest import mock
 import pytest
 
 from labkit.base.errors import NotFound
+from labkit.base.lab.paths import LabPaths
 from labkit.client import Client
 from labkit.client.selection import Selection
 from labkit.commands.advice.docker import advise_on_docker, remark_on_docker
@@ -151,21 +152,23 @@ TYPING_MISTAKES = {
 @pytest.mark.parametrize("case", DIAGNOSES)
 def test_a_diagnosis_is_withheld_until_the_incident_is_repaired(incident, case):
     advise, cause = DIAGNOSES[case]
-    save_incident(incident)
+    save_incident(incident, LabPaths.from_environment())
     assert cause not in (advise() or "")
-    save_incident(replace(incident, is_solved=True))
+    save_incident(replace(incident, is_solved=True), LabPaths.from_environment())
     assert cause in advise()
 
 
 @pytest.mark.parametrize("case", TYPING_MISTAKES)
 def test_a_typing_mistake_still_gets_advice(incident, case):
     advise, correction = TYPING_MISTAKES[case]
-    save_incident(incident)
+    save_incident(incident, LabPaths.from_environment())
     assert correction in advise()
 
 
 def test_in_the_learners_own_lab_other_directories_keep_their_advice(incident, tmp_path):
-    save_incident(replace(incident, parent=str(tmp_path / "07-volumes")))
+    save_incident(
+        replace(incident, parent=str(tmp_path / "07-volumes")), LabPaths.from_environment()
+    )
     assert "run-4711" in docker("logs till")
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from labkit.client import Client
+from labkit.client.selection import Selection
 from labkit.commands.compose import main
 from labkit.commands.surface import BufferSurface
 from tests.unit.commands.compose_file.file_kit import write
@@ -31,7 +32,7 @@ def _project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def config(*args: str) -> tuple[int, str, str]:
     surface = BufferSurface()
-    engine = Client("unix:///nowhere/docker.sock")  # nobody is asked
+    engine = Client(Selection.from_environment(), "unix:///nowhere/docker.sock")  # nobody is asked
     code = main(["config", *args], client=engine, surface=surface, cwd=Path.cwd())
     return code, surface.stdout, surface.stderr + "\n".join(surface.hints)
 
@@ -86,7 +87,7 @@ def test_a_missing_variable_is_reported_with_its_position(monkeypatch: pytest.Mo
 
 def test_the_services_are_drawn_as_a_graph() -> None:
     surface = BufferSurface()
-    engine = Client("unix:///nowhere/docker.sock")
+    engine = Client(Selection.from_environment(), "unix:///nowhere/docker.sock")
     args = ["alpha", "viz", "--image", "--spaces"]
     assert main(args, client=engine, surface=surface, cwd=Path.cwd()) == 0
     lines = surface.stdout.splitlines()

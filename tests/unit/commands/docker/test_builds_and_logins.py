@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from labkit.client import Client
+from labkit.client.selection import Selection
 from labkit.commands.docker.image import build_context
 from labkit.commands.docker_cli import main
 from labkit.commands.surface import BufferSurface
@@ -35,7 +36,7 @@ def test_the_build_or_login_does_what_the_real_client_did(
             monkeypatch.setenv(name, value)
         answers = [given.decode().strip()] if len(given) == 2 else None
         surface = BufferSurface(stdin=io.BytesIO(given), answers=answers)
-        client = Client(environment["DOCKER_HOST"])
+        client = Client(Selection.from_environment(), environment["DOCKER_HOST"])
         try:
             code = main(args, client=client, surface=surface, cwd=cwd)
         finally:
@@ -100,6 +101,8 @@ def test_the_password_is_in_no_argument_of_a_helper(
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
     monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
     (tmp_path / "config.json").write_text('{"credsStore": "spy"}')
-    credentials.store(credentials.Credentials("r", "me", "very-secret"))
+    credentials.store(
+        credentials.Credentials("r", "me", "very-secret"), Selection.from_environment()
+    )
     assert log.read_text() == "store\n"
     assert "very-secret" not in (tmp_path / "config.json").read_text()

@@ -11,6 +11,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 
 from labkit.client import Client
+from labkit.client.selection import Selection
 from labkit.commands.docker_cli import main
 from labkit.commands.surface import BufferSurface
 from labkit.daemon.http.certificates import Authority
@@ -35,7 +36,7 @@ def docker(tmp_path, short_tmp, monkeypatch):
 
         def run(line):
             surface = BufferSurface()
-            with contextlib.closing(Client(address)) as client:
+            with contextlib.closing(Client(Selection.from_environment(), address)) as client:
                 code = main(line.split(), client=client, surface=surface, cwd=tmp_path)
             return code, surface.stdout + surface.stderr
 

@@ -10,6 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from labkit.client import Client
+from labkit.client.selection import Selection
 from labkit.commands.docker import COMMANDS, has_engine_option
 from labkit.commands.docker.formatter.rows import ports_text
 from labkit.commands.docker_cli import main
@@ -90,7 +91,7 @@ def test_every_command_has_a_description() -> None:
 @given(st.lists(st.sampled_from([*COMMANDS.index, "-", "--", "--help", "-f", "x", "", "{{"])))
 def test_no_command_line_raises(phrases: list[str]) -> None:
     surface = BufferSurface()
-    client = Client("unix:///nonexistent/docker.sock")
+    client = Client(Selection.from_environment(), "unix:///nonexistent/docker.sock")
     flat = [arg for phrase in phrases for arg in phrase.split() or [""]]
     if "use" in flat or "events" in flat:
         return
@@ -99,7 +100,7 @@ def test_no_command_line_raises(phrases: list[str]) -> None:
 
 def test_an_unimplemented_command_hints_at_labkit_env() -> None:
     surface = BufferSurface()
-    client = Client("unix:///nonexistent/docker.sock")
+    client = Client(Selection.from_environment(), "unix:///nonexistent/docker.sock")
     assert main(["trust", "sign"], client=client, surface=surface, cwd=Path("/")) == 1
     assert surface.stderr.startswith("docker: unknown command: docker trust\n")
     assert "labkit env" in surface.hints[0]
@@ -123,7 +124,7 @@ def test_completion_without_an_engine_offers_commands_and_flags(
 ) -> None:
     from labkit.commands.docker_cli import complete
 
-    client = Client("unix:///nonexistent/docker.sock")
+    client = Client(Selection.from_environment(), "unix:///nonexistent/docker.sock")
     assert {item.text for item in complete(args, current, client=client)} == expected
 
 

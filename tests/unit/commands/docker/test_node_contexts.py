@@ -3,7 +3,7 @@
 import pytest
 
 from labkit import cli
-from labkit.client.endpoint import resolve
+from labkit.client.selection import Selection
 
 
 @pytest.fixture(autouse=True)
@@ -19,10 +19,10 @@ def lab_with_a_node(tmp_path, monkeypatch):
 def test_an_own_context_hides_a_node_for_both_clients(tmp_path, monkeypatch):
     address = f"unix://{tmp_path}/own.sock"
     assert cli.main(["docker", "context", "create", "alpha", "--docker", f"host={address}"]) == 0
-    assert resolve(context="alpha").address == address
+    assert Selection.from_environment().endpoint(context="alpha").address == address
     assert cli.main(["env"]) == 0
     monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path / "home/docker-config"))
-    assert resolve(context="alpha").address == address
+    assert Selection.from_environment().endpoint(context="alpha").address == address
 
 
 def test_logins_are_never_copied_and_hidden_only_on_request(tmp_path, capsys):

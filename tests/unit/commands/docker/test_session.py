@@ -15,6 +15,7 @@ import pytest
 
 from labkit.base.errors import CommandError
 from labkit.client import Client
+from labkit.client.selection import Selection
 from labkit.commands.docker.container.session import _DetachKeyMatcher, parse_detach_keys
 from labkit.commands.docker_cli import main
 from labkit.commands.surface import BufferSurface
@@ -31,7 +32,7 @@ def serve(short_tmp: Path) -> Iterator[Callable[..., tuple[int, BufferSurface]]]
     def run(engine: FakeLab, *args: str, given: bytes = b"") -> tuple[int, BufferSurface]:
         surface = BufferSurface(stdin=io.BytesIO(given))
         with engine.serving(short_tmp / "docker.sock") as address:
-            client = Client(address)
+            client = Client(Selection.from_environment(), address)
             usual = signal.getsignal(signal.SIGINT)
             try:
                 return main(args, client=client, surface=surface, cwd=short_tmp), surface
@@ -184,7 +185,7 @@ def test_a_reader_that_has_gone_ends_the_command_at_once(
     engine = world()
     _stubborn(engine, yields=False)
     with engine.serving(short_tmp / "docker.sock") as address:
-        client = Client(address)
+        client = Client(Selection.from_environment(), address)
         assert main(["run", "alpine"], client=client, surface=Deaf(), cwd=short_tmp) == 1
         client.close()
 

@@ -19,6 +19,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.client.kube import KubeClient
 from labkit.client.kube_api import KubeError
 from labkit.client.kubeconfig import read_context
+from labkit.client.selection import Selection
 from labkit.commands.kubectl import main
 from labkit.commands.surface import BufferSurface
 from labkit.daemon.kube.apiserver.cluster import Cluster
@@ -149,7 +150,10 @@ class Sandbox:
     def __init__(self, kubeconfig: Path, folder: Path, name: str) -> None:
         self.kubeconfig, self.folder, self.name = kubeconfig, folder, name
         self.paths = LabPaths(folder / "home", folder / "run")
-        self.client = KubeClient(read_context(self.paths, config=str(kubeconfig)))
+        self.client = KubeClient(
+            read_context(Selection(self.paths), config=str(kubeconfig)),
+            selection=Selection.from_environment(),
+        )
 
     def __enter__(self) -> Self:
         (self.folder / "new.json").write_text(json.dumps(config_map("new")))
@@ -207,7 +211,9 @@ class Sandbox:
         target = ["--kubeconfig", str(self.kubeconfig), "-n", self.name]
         surface = surface or BufferSurface()
         argv = [*target, *args[:end], *flags, *args[end:]]
-        return main(argv, surface=surface, cwd=self.folder, paths=self.paths), surface
+        return main(
+            argv, surface=surface, cwd=self.folder, selection=Selection(self.paths)
+        ), surface
 
     def _cluster_scoped(self) -> dict[str, Any]:
         names = {self.name, f"{self.name}-new", f"{self.name}-cordoned"}

@@ -2,11 +2,13 @@
 
 import json
 import re
+from dataclasses import replace
 
 import pytest
 
 from labkit.base.errors import CommandError
 from labkit.client.kubeconfig import read_context
+from labkit.client.selection import Selection
 from labkit.commands.kubectl import main
 from labkit.commands.surface import BufferSurface
 from tests.unit.commands.kubectl.kubectl_kit import Sandbox, api_server
@@ -46,7 +48,11 @@ def resolve(tmp_path, lab_paths):
     }
     path = tmp_path / "config"
     path.write_text(json.dumps(config))
-    return lambda overrides: read_context(lab_paths, config=str(path), overrides=overrides)
+    return lambda overrides: read_context(
+        replace(Selection.from_environment(), paths=lab_paths),
+        config=str(path),
+        overrides=overrides,
+    )
 
 
 def test_overrides_replace_settings_of_the_kubeconfig(resolve, tmp_path):
@@ -76,8 +82,22 @@ def test_a_server_needs_no_kubeconfig(sandbox, lab_paths, monkeypatch):
     monkeypatch.delenv("KUBECONFIG", raising=False)
     surface = BufferSurface()
     argv = ["auth", "-s", sandbox.client.context.server, "can-i", "get", "pods"]
-    assert main(argv, surface=surface, cwd=sandbox.folder, paths=lab_paths) == 0, surface.stderr
-    assert read_context(lab_paths, overrides={"server": OTHER, "token": SECRET}).token == SECRET
+    assert (
+        main(
+            argv,
+            surface=surface,
+            cwd=sandbox.folder,
+            selection=replace(Selection.from_environment(), paths=lab_paths),
+        )
+        == 0
+    ), surface.stderr
+    assert (
+        read_context(
+            replace(Selection.from_environment(), paths=lab_paths),
+            overrides={"server": OTHER, "token": SECRET},
+        ).token
+        == SECRET
+    )
 
 
 @pytest.mark.parametrize("flag", [f"--token {SECRET}", f"--token={SECRET}"])
@@ -171,7 +191,15 @@ def test_plugins_are_listed_and_run_against_the_lab(sandbox, lab_paths, monkeypa
     monkeypatch.delenv("KUBECONFIG", raising=False)
     surface = BufferSurface()
     argv = ["say", "hi-there", "a; b"]
-    assert main(argv, surface=surface, cwd=sandbox.folder, paths=lab_paths) == 3
+    assert (
+        main(
+            argv,
+            surface=surface,
+            cwd=sandbox.folder,
+            selection=replace(Selection.from_environment(), paths=lab_paths),
+        )
+        == 3
+    )
     assert surface.stdout == f"kubectl-say-hi_there a; b {lab_paths.kubeconfig}\n"
     _, surface = sandbox.run("plugin list --name-only")
     assert surface.stdout.endswith("\nkubectl-get\nkubectl-say\nkubectl-say-hi_there\n")
@@ -181,5 +209,13 @@ def test_plugins_are_listed_and_run_against_the_lab(sandbox, lab_paths, monkeypa
 def test_can_i_refuses_a_name_that_it_would_ignore(sandbox, lab_paths):
     surface = BufferSurface()
     argv = ["auth", "-s", sandbox.client.context.server, "can-i", "get", "secret", "bank"]
-    assert main(argv, surface=surface, cwd=sandbox.folder, paths=lab_paths) == 1
+    assert (
+        main(
+            argv,
+            surface=surface,
+            cwd=sandbox.folder,
+            selection=replace(Selection.from_environment(), paths=lab_paths),
+        )
+        == 1
+    )
     assert "resource/resourceName" in surface.stderr

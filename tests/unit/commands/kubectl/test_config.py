@@ -1,9 +1,11 @@
 """Every `kubectl config` subcommand against the recorded answers of kubectl 1.34."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
+from labkit.client.selection import Selection
 from labkit.commands.kubectl import main
 from labkit.commands.kubectl.cmd.config import COMMANDS
 from labkit.commands.surface import BufferSurface
@@ -29,7 +31,12 @@ def test_output_status_and_files_are_kubectls(line, tmp_path, lab_paths, monkeyp
         monkeypatch.setenv("KUBECONFIG", kubeconfig)
         monkeypatch.chdir(directory)
         surface = BufferSurface()
-        status = main(arguments, surface=surface, cwd=directory, paths=lab_paths)
+        status = main(
+            arguments,
+            surface=surface,
+            cwd=directory,
+            selection=replace(Selection.from_environment(), paths=lab_paths),
+        )
         assert "internal error" not in surface.stderr
         return status, surface.stdout
 

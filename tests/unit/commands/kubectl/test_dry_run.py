@@ -1,8 +1,11 @@
 """What kubectl only shows needs no cluster."""
 
+from dataclasses import replace
+
 import pytest
 
 from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.commands.kubectl import main
 from labkit.commands.surface import BufferSurface
 
@@ -21,5 +24,13 @@ def test_a_client_dry_run_sends_no_request(tmp_path, monkeypatch, line, expected
     monkeypatch.setenv("HOME", str(tmp_path))
     surface, paths = BufferSurface(), LabPaths(tmp_path, tmp_path)
     tokens = [*line.split(), "--dry-run=client"]
-    assert main(tokens, surface=surface, cwd=tmp_path, paths=paths) == 0
+    assert (
+        main(
+            tokens,
+            surface=surface,
+            cwd=tmp_path,
+            selection=replace(Selection.from_environment(), paths=paths),
+        )
+        == 0
+    )
     assert expected in surface.stdout.splitlines()

@@ -59,5 +59,5 @@ def test_client_json_patch_keeps_negative_indexes_and_its_message():
 )
 def test_help_lists_the_types_that_can_be_created(line, kind, subcommand, tmp_path):
     surface = Mock(help_columns=100)
-    assert main(line.format(kind).split(), surface=surface, cwd=tmp_path, paths=Mock()) == 0
+    assert main(line.format(kind).split(), surface=surface, cwd=tmp_path, selection=Mock()) == 0
     assert f"\n  {subcommand} " in surface.out.call_args.args[0]

@@ -10,6 +10,7 @@ from labkit.base.errors import CommandError, Unavailable
 from labkit.base.lab.paths import LabPaths
 from labkit.client import kustomize
 from labkit.client.kustomize import build_confined, find_kubectl, is_missed_in
+from labkit.client.selection import Selection
 from labkit.commands import kubectl
 from labkit.commands.lab.shell import exec_line
 from labkit.commands.surface import BufferSurface
@@ -58,7 +59,7 @@ def install(tmp_path, monkeypatch):
 
 def run(line, cwd, paths):
     surface = BufferSurface()
-    return kubectl.main(line.split(), surface=surface, cwd=cwd, paths=paths), surface
+    return kubectl.main(line.split(), surface=surface, cwd=cwd, selection=Selection(paths)), surface
 
 
 def test_the_real_kustomize_builds_for_the_command_and_the_flag(real, app, paths):

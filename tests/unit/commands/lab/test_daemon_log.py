@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from labkit.base.errors import InvalidParameter, NotFound
 from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.commands.lab.logs import follow_file, last_lines, main
 
 
@@ -61,11 +62,11 @@ def test_tail_and_help_options_work_and_invalid_arguments_are_refused(
     monkeypatch.setenv("LABKIT_HOME", str(lab_paths.home))
     monkeypatch.setenv("LABKIT_RUN", str(lab_paths.run))
     lab_paths.daemon_log.write_bytes(b"one\ntwo\nthree\n")
-    assert main(["-n", "1"]) == 0
-    assert main(["--tail=all"]) == 0
-    assert main(["--help"]) == 0
+    assert main(["-n", "1"], Selection.from_environment()) == 0
+    assert main(["--tail=all"], Selection.from_environment()) == 0
+    assert main(["--help"], Selection.from_environment()) == 0
     out = capfdbinary.readouterr().out
     assert out.startswith(b"three\none\ntwo\nthree\nUsage:")
     for wrong in (["-n"], ["-n", "x"], ["--nosuch"], ["extra"]):
         with pytest.raises(InvalidParameter):
-            main(wrong)
+            main(wrong, Selection.from_environment())

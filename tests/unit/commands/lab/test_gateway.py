@@ -6,6 +6,7 @@ import pytest
 
 from labkit.base.errors import CommandError
 from labkit.base.kubeapi.gateway_api import CONTROLLER_NAME
+from labkit.client.selection import Selection
 from labkit.commands.lab import gateway
 from tests.support.fake_lab import FakeLab
 
@@ -43,7 +44,7 @@ def server(monkeypatch):
 
 
 def test_enable_waits_for_a_kind_that_is_published_late(server):
-    assert gateway.enable("kubeconfig") == []
+    assert gateway.enable("kubeconfig", selection=Selection.from_environment()) == []
     assert "HTTPRoute" in server.kinds
 
 
@@ -51,4 +52,4 @@ def test_a_kind_that_is_never_published_is_named(server, monkeypatch):
     server.reads_left = -1
     monkeypatch.setattr(gateway, "_TIMEOUT_S", 1.0)
     with pytest.raises(CommandError, match="does not serve the kind HTTPRoute"):
-        gateway.enable("kubeconfig")
+        gateway.enable("kubeconfig", selection=Selection.from_environment())

@@ -16,6 +16,7 @@ import zstandard
 
 from labkit.base.errors import SystemFailure, Unavailable
 from labkit.base.kubeapi.programs import find_program, tools_directory
+from labkit.client.selection import Selection
 from labkit.commands.lab.tools import ARM_TOOLS, TOOLS, Package, install_package, main
 
 
@@ -114,5 +115,5 @@ def test_arm_installs_from_the_projects_archives(tool, parent, tmp_path, monkeyp
     monkeypatch.setitem(ARM_TOOLS, tool, (mirrored,))
     monkeypatch.setattr("platform.machine", lambda: "aarch64")
     monkeypatch.setattr("labkit.commands.lab.tools.tools_directory", lambda: tmp_path / "bin")
-    assert main(["install", tool]) == 0
+    assert main(["install", tool], Selection.from_environment()) == 0
     assert (tmp_path / "bin" / tool).read_text() == "for ARM"

@@ -10,6 +10,8 @@ from types import SimpleNamespace
 import pytest
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
+from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.grading.handin import hand_in, rehearsal
 from labkit.grading.handin.hand_in_summary import HandIn
 from labkit.grading.handin.last_check import remember_check
@@ -58,7 +60,7 @@ def failing(error):
 
 def test_the_mark_is_that_of_the_visible_checks_also_the_second_time(desk, capsys):
     for _ in range(2):
-        assert hand_in.main([]) == 0
+        assert hand_in.main([], Selection.from_environment()) == 0
         output = capsys.readouterr().out
         assert output.startswith(f"{ZIP} gets 2 of 4\n")
         assert "secret thing" not in output
@@ -75,7 +77,7 @@ def include(desk, monkeypatch, *sources):
     offer = SimpleNamespace(offered=[("cell-4", source) for source in sources])
     with monkeypatch.context() as patch:
         patch.setattr(terminal_cells, "TerminalWork", lambda *_, **__: offer)
-        ExerciseHistory(None, tiny.NAME, desk / NOTEBOOK).offer()
+        ExerciseHistory(None, tiny.NAME, desk / NOTEBOOK, lab=LabPaths.from_environment()).offer()
     for number, source in enumerate(sources):
         document["cells"].append({**tiny.cell(source), "id": f"new-{number}"})
     (desk / NOTEBOOK).write_text(json.dumps(document))
@@ -84,7 +86,7 @@ def include(desk, monkeypatch, *sources):
 def test_an_added_cell_that_lowers_the_mark_is_not_packed(desk, monkeypatch, capsys):
     include(desk, monkeypatch, 'record("sum", 0)', tiny.WORDS)
     saved = (desk / NOTEBOOK).read_bytes()
-    hand_in.main([])
+    hand_in.main([], Selection.from_environment())
     output = capsys.readouterr().out
     assert output.startswith(f"{ZIP} gets 4 of 4\n")
     assert "Hand in had added these cells" in output
@@ -97,30 +99,30 @@ def test_an_added_cell_that_lowers_the_mark_is_not_packed(desk, monkeypatch, cap
 def test_an_added_cell_that_the_student_has_edited_is_their_own(desk, monkeypatch, capsys):
     include(desk, monkeypatch, 'record("sum", 0)')
     (desk / NOTEBOOK).write_text((desk / NOTEBOOK).read_text().replace(", 0)", ", 1)"))
-    hand_in.main([])
+    hand_in.main([], Selection.from_environment())
     assert capsys.readouterr().out.startswith(f"{ZIP} gets 0 of 4\n")
 
 
 def test_a_file_with_the_labs_mark_is_graded_once(desk, monkeypatch, labs):  # noqa: F811
     record("sum", 8)
     include(desk, monkeypatch, "pass")
-    hand_in.main([])
+    hand_in.main([], Selection.from_environment())
     once = len(labs.opened)
     (desk / NOTEBOOK).write_text(json.dumps(tiny.notebook(tiny.SUM, "")))
-    hand_in.main([])
+    hand_in.main([], Selection.from_environment())
     assert len(labs.opened) == 2 * once
 
 
 def test_a_failure_of_an_added_cell_is_not_put_on_the_student(desk, monkeypatch, capsys):
     include(desk, monkeypatch, "outcome.exit_code = 1")
-    hand_in.main([])
+    hand_in.main([], Selection.from_environment())
     assert "`outcome.exit_code = 1`, which Hand in added, failed" in capsys.readouterr().out
 
 
 def test_a_script_reaches_the_grader_executable(desk, tmp_path):
     put(desk, {"start.sh": b"#!/bin/sh\n", "notes.txt": b"mine"})
     (desk / "start.sh").chmod(0o755)
-    hand_in.main([])
+    hand_in.main([], Selection.from_environment())
     put(tmp_path / "in", {"ada.zip": (desk / ZIP).read_bytes()})
     (submission,) = find_submissions(tmp_path / "in", tiny_grader(tmp_path / "instructor").exercise)
     executable = {file.path: file.is_executable for file in submission.attachments}
@@ -133,7 +135,7 @@ def test_a_mark_below_the_live_lab_names_the_first_cell_that_differs(desk, capsy
     (desk / NOTEBOOK).write_text(json.dumps(document))
     record("sum", 8)
     record("words", ["cat", "dog"])
-    hand_in.main([])
+    hand_in.main([], Selection.from_environment())
     output = capsys.readouterr().out
     for text in ("Your lab has 4", "0 of 2, but 2 in your lab", "` is the first", "two pets"):
         assert text in output
@@ -153,7 +155,7 @@ def test_credentials_and_what_the_grader_would_ignore_are_left_out_by_name(desk,
     put(desk, {**packed, **left_out, ".kube/config": b"", "node_modules/a.js": b""})
     (desk / "link").symlink_to(desk / ".env")
     os.mkfifo(desk / "pipe")
-    hand_in.main(["--json"])
+    hand_in.main(["--json"], Selection.from_environment())
     outcome = json.loads(capsys.readouterr().out)
     assert set(outcome["left_out"]) == {*left_out, ".kube/", "node_modules/", "link", "pipe"}
     assert set(outcome["packed"]) == set(contents(desk)) - {RECEIPT_FILE} == {NOTEBOOK, *packed}
@@ -161,34 +163,34 @@ def test_credentials_and_what_the_grader_would_ignore_are_left_out_by_name(desk,
 
 def test_a_machine_without_a_sandbox_still_packs(desk, monkeypatch, capsys):
     monkeypatch.setattr(rehearsal, "open_grader", failing(SystemFailure("no user namespaces")))
-    assert hand_in.main([]) == 0
+    assert hand_in.main([], Selection.from_environment()) == 0
     assert "could not be graded:\n    no user namespaces" in capsys.readouterr().out
     assert Receipt.parse(contents(desk)[RECEIPT_FILE]).score is None
 
 
 def test_a_full_disk_or_a_damaged_notebook_keeps_the_earlier_archive(desk, monkeypatch):
-    hand_in.main([])
+    hand_in.main([], Selection.from_environment())
     earlier = contents(desk)
     monkeypatch.setattr(os, "fsync", failing(OSError(errno.ENOSPC, "No space left")))
     with pytest.raises(SystemFailure, match="No space left"):
-        hand_in.main([])
+        hand_in.main([], Selection.from_environment())
     (desk / NOTEBOOK).write_text("{")
     with pytest.raises(InvalidParameter, match="not JSON"):
-        hand_in.main([])
+        hand_in.main([], Selection.from_environment())
     assert contents(desk) == earlier
 
 
 def test_the_students_own_zip_file_is_not_replaced(desk):
     put(desk, {ZIP: b"mine"})
     with pytest.raises(Conflict, match="labkit did not pack it"):
-        hand_in.main([])
+        hand_in.main([], Selection.from_environment())
     assert (desk / ZIP).read_bytes() == b"mine"
 
 
 def test_no_archive_with_the_solution_is_left_among_the_authors_files(desk, tmp_path):
     source = tiny.write_exercise(tmp_path / "author")
     with pytest.raises(InvalidParameter, match="the author's directory"):
-        hand_in.main([str(source / "solution.ipynb")])
+        hand_in.main([str(source / "solution.ipynb")], Selection.from_environment())
     assert not (source / ZIP).exists()
 
 
@@ -221,7 +223,7 @@ def test_names_stay_text_in_the_notebook():
 def test_the_archive_is_found_in_a_download(desk, tmp_path, monkeypatch, entry, student):
     put(desk, {"app/compose.yaml": b"services: {}"})
     monkeypatch.setattr(hand_in, "progress_to_send", lambda _: (b"{}", "no answers"))
-    hand_in.main([])
+    hand_in.main([], Selection.from_environment())
     assert PROGRESS_FILE in contents(desk)
     with zipfile.ZipFile(tmp_path / "download.zip", "w") as download:
         download.write(desk / ZIP, entry)
@@ -270,8 +272,8 @@ def test_a_replay_below_the_last_check_is_listed_with_both_marks(desk, tmp_path,
     visible = [check for check in grader.exercise.checks if not check.hidden]
     passed = tuple(CheckResult(check, "passed", check.points) for check in visible)
     (tmp_path / "home").mkdir()
-    remember_check(Report(tiny.NAME, passed))
-    hand_in.main([])
+    remember_check(Report(tiny.NAME, passed), LabPaths.from_environment())
+    hand_in.main([], Selection.from_environment())
     put(tmp_path / "in", {"ada.zip": (desk / ZIP).read_bytes()})
     result = grader.grade(*find_submissions(tmp_path / "in", grader.exercise))
     assert (result.score, result.saved_score) == (3, 5)

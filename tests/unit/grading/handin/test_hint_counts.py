@@ -23,9 +23,9 @@ def copies(tmp_path, lab_paths, monkeypatch):
 
 def test_each_copy_has_its_own_counts_also_after_a_rename(copies, tmp_path):
     first, second = copies
-    count_hint(NAME, "total", 2, first)
-    count_hint(NAME, "total", 1, first)
-    count_hint(NAME, "image", 1, second)
+    count_hint(NAME, "total", 2, first, paths=LabPaths.from_environment())
+    count_hint(NAME, "total", 1, first, paths=LabPaths.from_environment())
+    count_hint(NAME, "image", 1, second, paths=LabPaths.from_environment())
     assert hint_counts(LabPaths.from_environment(), NAME, first) == {"total": 2}
     assert hint_counts(LabPaths.from_environment(), NAME, tmp_path) == {}
     assert hint_counts(
@@ -40,10 +40,10 @@ def test_the_counts_of_0_8_0_go_to_the_copy_that_began_first(copies, lab_paths, 
     (lab_paths.home / "hint-counts" / f"{NAME}.json").write_text('{"total": 2}')
     if has_labs:
         for directory in copies:
-            lab_of("exercise:07", directory)
-        count_hint(NAME, "moved", 1, second)
+            lab_of("exercise:07", directory, LabPaths.from_environment())
+        count_hint(NAME, "moved", 1, second, paths=LabPaths.from_environment())
     assert hint_counts(LabPaths.from_environment(), NAME, first) == {"total": 2}
-    count_hint(NAME, "image", 1, first)
+    count_hint(NAME, "image", 1, first, paths=LabPaths.from_environment())
     assert hint_counts(LabPaths.from_environment(), NAME, first) == {"total": 2, "image": 1}
     assert hint_counts(LabPaths.from_environment(), NAME, second) == (
         {"moved": 1} if has_labs else {}

@@ -6,6 +6,7 @@ from base64 import b64encode
 
 import pytest
 
+from labkit.client.selection import Selection
 from labkit.grading.handin import hand_in
 from labkit.lessons.recording.redaction import Secrets
 from tests.lab.grading import tiny
@@ -35,7 +36,7 @@ def test_a_secret_is_replaced_everywhere_by_the_same_dummy(desk, monkeypatch, ca
     code += f"if b64encode(b'MadeUp-db-1') == b'{encoded}':\n    {tiny.SUM}"
     write(desk, code, tiny.WORDS, f"{json.dumps('MadeUp' + chr(34) + '<inherited>')}\n{KEY}")
     saved = (desk / NOTEBOOK).read_bytes()
-    hand_in.main([])
+    hand_in.main([], Selection.from_environment())
     output = capsys.readouterr().out
     assert output.startswith(f"{ZIP} gets 4 of 4\n")
     assert "the value of DB_PASSWORD" in output
@@ -49,7 +50,7 @@ def test_a_secret_is_replaced_everywhere_by_the_same_dummy(desk, monkeypatch, ca
 def test_a_students_files_do_not_pass_for_the_exercises_if_the_original_is_lost(desk):  # noqa: F811
     shutil.rmtree(desk / ".handout")
     put(desk, {".env": b"API_KEY=MadeUp-5678\n"})
-    hand_in.main([])
+    hand_in.main([], Selection.from_environment())
     assert contents(desk)[".env"].startswith(b"API_KEY=dummy")
 
 
@@ -57,7 +58,7 @@ def test_only_a_value_that_the_mark_needs_is_packed_and_named(desk, capsys):  # 
     put(desk, {".env": b"DB_PASSWORD=Needed-1234\nAPI_KEY=MadeUp-5678\n"})
     code = f"if '4321-dedeeN'[::-1] == 'Needed-1234':\n    {tiny.SUM}"
     write(desk, code, tiny.WORDS, "Needed-1234")
-    hand_in.main([])
+    hand_in.main([], Selection.from_environment())
     output = capsys.readouterr().out
     assert output.startswith(f"{ZIP} gets 4 of 4\n")
     assert "holds the value of DB_PASSWORD after all" in output

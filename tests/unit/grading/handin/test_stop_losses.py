@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from labkit.base.lab.paths import LabPaths
 from labkit.grading.handin import stop_losses
 from labkit.lessons.checks.checks import Check, CheckResult, Verdict
 from labkit.lessons.checks.report import Report
@@ -33,7 +34,10 @@ def check(tmp_path, lab_paths, monkeypatch):
     lab = lab_of("exercise:13", tmp_path, lab_paths)
     for name, value in lab.environment().items():
         monkeypatch.setenv(name, value)
-    save_incident(IncidentRecord("tunnel", 1, "13", "/", ["shop1a"], "", is_built=True))
+    save_incident(
+        IncidentRecord("tunnel", 1, "13", "/", ["shop1a"], "", is_built=True),
+        LabPaths.from_environment(),
+    )
 
     def text(*results, level=None, **boot):
         monkeypatch.setattr(stop_losses, "boot_report", lambda _: boot)

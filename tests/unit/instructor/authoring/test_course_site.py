@@ -11,6 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 from labkit.base.errors import CommandError, Conflict, LabkitError
+from labkit.client.selection import Selection
 from labkit.instructor.authoring.course.cli import main
 from labkit.instructor.authoring.course.site import privacy
 from labkit.instructor.authoring.course.site.chapter import ChapterText, output_html
@@ -43,7 +44,7 @@ CHAPTER, OUT = Path("notebooks/30-first.ipynb"), Path("../site")
 
 
 def course(line):
-    return main(line.split())
+    return main(line.split(), selection=Selection.from_environment())
 
 
 def add_text(text, **metadata):

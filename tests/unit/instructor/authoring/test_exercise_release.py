@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import Conflict, InvalidParameter
+from labkit.client.selection import Selection
 from labkit.grading.runner import Grader
 from labkit.grading.submissions.discovery import find_submissions
 from labkit.instructor.authoring.exercise.cli import main
@@ -29,7 +30,7 @@ pytestmark = pytest.mark.long
 @pytest.fixture
 def folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    main(["new", "21-ticket"])
+    main(["new", "21-ticket"], Selection.from_environment())
     return Path("21-ticket")
 
 
@@ -40,7 +41,7 @@ def test_a_release_has_no_solution_hidden_check_or_output(folder):
     (folder / "data.txt").write_text("given")
     for name in (".env", ".gitignore", ".checks.py.swp"):
         (folder / name).write_text("given")
-    main(["release", str(folder)])
+    main(["release", str(folder)], Selection.from_environment())
     files, original = (
         {path.name: path.read_text() for path in directory.iterdir() if path.name != ".handout"}
         for directory in (Path("release/21-ticket"), Path("release/21-ticket/.handout/21-ticket"))
@@ -52,7 +53,7 @@ def test_a_release_has_no_solution_hidden_check_or_output(folder):
         assert secret not in "".join(files.values())
     for command in ("new", "release"):
         with pytest.raises(Conflict):
-            main([command, str(folder)])
+            main([command, str(folder)], Selection.from_environment())
 
 
 def test_definitions_that_only_hidden_checks_use_are_removed():
@@ -86,7 +87,7 @@ def test_every_exercise_of_the_course_can_be_released(tmp_path):
 
 def test_each_student_or_group_is_graded_with_the_released_seed(folder):
     Path("class.csv").write_text("name;group\nAda;\n=Bo;\nCy;Team 1\nDi;Team 1\n")
-    main(["release", "--roster", "class.csv", str(folder)])
+    main(["release", "--roster", "class.csv", str(folder)], Selection.from_environment())
     seeds = {
         row["directory"]: int(row["seed"]) for row in rows(Path("release/21-ticket/seeds.csv"))
     }
@@ -101,7 +102,7 @@ def test_each_student_or_group_is_graded_with_the_released_seed(folder):
 def test_a_handout_that_is_the_solution_is_not_released(folder):
     (folder / "21-ticket.ipynb").write_bytes((folder / "solution.ipynb").read_bytes())
     with pytest.raises(InvalidParameter, match="all the code of solution"):
-        main(["release", str(folder)])
+        main(["release", str(folder)], Selection.from_environment())
 
 
 @pytest.mark.parametrize("left", ['answer("pid", 1)', '# answer("pid", 1)'])
@@ -110,7 +111,7 @@ def test_a_handout_that_holds_one_answer_is_not_released(folder, left):
     next(cell for cell in document["cells"] if cell["id"] == "level-2")["source"] = left
     (folder / "21-ticket.ipynb").write_text(json.dumps(document))
     with pytest.raises(InvalidParameter, match="holds the answer to 'level-2'"):
-        main(["release", str(folder)])
+        main(["release", str(folder)], Selection.from_environment())
 
 
 @pytest.mark.parametrize(
@@ -152,7 +153,7 @@ def test_only_editable_files_are_taken_from_the_student_and_other_edits_are_name
 
 def test_moodle_handouts_are_per_student_and_a_swapped_seed_is_flagged(folder):
     Path("sheet.csv").write_text(MOODLE.format("", "", ""))
-    main(["release", "--roster", "sheet.csv", str(folder)])
+    main(["release", "--roster", "sheet.csv", str(folder)], Selection.from_environment())
     with zipfile.ZipFile("release/21-ticket/moodle-handouts.zip") as archive:
         copies = {name: archive.read(name) for name in archive.namelist()}
     ada, namesake, gil = copies
@@ -168,7 +169,7 @@ def test_moodle_handouts_are_per_student_and_a_swapped_seed_is_flagged(folder):
 
 def test_canvas_takes_the_seeds_as_a_column_of_its_gradebook(folder):
     Path("sheet.csv").write_text(CANVAS.format(""))
-    main(["release", "--roster", "sheet.csv", str(folder)])
+    main(["release", "--roster", "sheet.csv", str(folder)], Selection.from_environment())
     seeds = {row["student"]: row["seed"] for row in rows(Path("release/21-ticket/seeds.csv"))}
     first = rows(Path("release/21-ticket/canvas-seeds.csv"))[0]
     assert (first["ID"], first["21-ticket seed"]) == ("1", seeds["quillada_1"])
@@ -192,10 +193,10 @@ def test_a_file_named_like_an_answer_key_is_released_only_if_it_is_listed(folder
     (folder / name).parent.mkdir(exist_ok=True)
     (folder / name).write_text("42")
     with pytest.raises(InvalidParameter, match=f"students would get {name}"):
-        main(["release", str(folder)])
+        main(["release", str(folder)], Selection.from_environment())
     assert not Path("release/21-ticket").exists()
     (folder / "exercise.toml").write_text(f'files = ["{Path(name).parts[0]}"]')
-    main(["release", str(folder)])
+    main(["release", str(folder)], Selection.from_environment())
     assert Path("release/21-ticket", name).exists()
 
 
@@ -203,5 +204,5 @@ def test_a_form_for_answers_that_the_notebook_mentions_is_released(folder):
     notebook = folder / "21-ticket.ipynb"
     notebook.write_text(notebook.read_text().replace("## Level 2", "Fill in answers.txt."))
     (folder / "answers.txt").write_text("1:")
-    main(["release", str(folder)])
+    main(["release", str(folder)], Selection.from_environment())
     assert Path("release/21-ticket/answers.txt").exists()

@@ -8,6 +8,7 @@ from pathlib import Path
 import nbformat
 import pytest
 
+from labkit.client.selection import Selection
 from labkit.instructor.authoring.course.cli import main
 from labkit.instructor.authoring.lecture.edition import write_lecture
 from labkit.lessons.tutor.chapter_checks import load_lesson
@@ -44,16 +45,16 @@ def test_each_chapter_has_its_cells_diagrams_questions_and_mistakes(tmp_path):
 
 def test_a_note_is_not_on_a_slide_and_edited_slides_are_kept(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    main(["new", "."])
-    main(["add", "chapter", "30-a"])
+    main(["new", "."], selection=Selection.from_environment())
+    main(["add", "chapter", "30-a"], selection=Selection.from_environment())
     chapter, slides = Path("notebooks/30-a.ipynb"), Path("lectures/30-a.ipynb")
     document = json.loads(chapter.read_text())
     note = {"cell_type": "markdown", "id": "n", "metadata": {"tags": ["instructor"]}}
     document["cells"].insert(4, {**note, "source": "Pause here."})
     chapter.write_text(json.dumps(document))
-    main(["lecture", "30"])
+    main(["lecture", "30"], selection=Selection.from_environment())
     assert "Pause here." in Path("lectures/30-a.notes.md").read_text()
     assert "Pause here." not in slides.read_text()
     slides.write_text(slides.read_text().replace("blue", "mine"))
-    main(["lecture", "30"])
+    main(["lecture", "30"], selection=Selection.from_environment())
     assert "mine" in Path("lectures/30-a.earlier.ipynb").read_text()

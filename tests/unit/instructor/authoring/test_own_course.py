@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError
+from labkit.client.selection import Selection
 from labkit.grading.submissions.given_cells import restore_given_cells
 from labkit.instructor.authoring.course.check import check_course
 from labkit.instructor.authoring.course.cli import main
@@ -43,7 +44,7 @@ EXERCISE = Path("exercises/30-first")
 
 
 def course(line):
-    return main(line.split())
+    return main(line.split(), selection=Selection.from_environment())
 
 
 def change(path, old, new):

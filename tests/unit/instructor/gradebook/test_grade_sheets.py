@@ -11,6 +11,7 @@ from dataclasses import replace
 import pytest
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError
+from labkit.client.selection import Selection
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.origin import Origin
 from labkit.instructor.gradebook.cli import main
@@ -189,7 +190,7 @@ def directory(tmp_path):
 
 
 def run(command, directory, *args):
-    return main([command, str(directory.path), *args])
+    return main([command, str(directory.path), *args], Selection.from_environment())
 
 
 def test_a_mark_by_hand_reaches_every_output_and_survives_new_results(directory, tmp_path):
@@ -326,8 +327,8 @@ def test_the_drafts_and_the_lateness_of_a_newer_worksheet_count(tmp_path, capsys
     newer = MOODLE.replace('"Submitted for grading",', '"Draft (not submitted)",')
     (tmp_path / "newer.csv").write_text(newer.format("", "", ""), newline="")
     (tmp_path / "policy.toml").write_text("[late]\npercent_per_day = 10\ndeducted_by = 'labkit'")
-    main(["policy", str(tmp_path), str(tmp_path / "policy.toml")])
-    main(["fill", str(tmp_path), str(tmp_path / "newer.csv")])
+    main(["policy", str(tmp_path), str(tmp_path / "policy.toml")], Selection.from_environment())
+    main(["fill", str(tmp_path), str(tmp_path / "newer.csv")], Selection.from_environment())
     assert (tmp_path / "newer.filled.csv").read_bytes() == newer.format("", "80.00", "").encode()
     assert "undecided, Ada Quill_1: Moodle calls the submission a draft" in capsys.readouterr().out
     late = rows(tmp_path / "grades.csv")[1]

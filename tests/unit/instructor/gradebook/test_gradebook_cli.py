@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import InvalidParameter
+from labkit.client.selection import Selection
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.instructor.gradebook import cli as gradebook_cli
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
@@ -30,7 +31,10 @@ def grades(tmp_path, monkeypatch):
 @pytest.fixture
 def gradebook(grades, capsys):
     def run(command, *args):
-        assert gradebook_cli.main([command, str(grades.path), *args]) == 0
+        assert (
+            gradebook_cli.main([command, str(grades.path), *args], Selection.from_environment())
+            == 0
+        )
         return capsys.readouterr().out.splitlines()
 
     return run

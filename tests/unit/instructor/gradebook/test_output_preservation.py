@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from labkit.client.selection import Selection
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.student_view import student_view
 from labkit.grading.runner import Grader
@@ -108,7 +109,7 @@ def test_missing_papermill_is_reported_with_the_install_command(monkeypatch, cap
     (tmp_path / "in" / "ann.ipynb").write_bytes((exercise / "07-volumes.ipynb").read_bytes())
     monkeypatch.setattr("importlib.util.find_spec", lambda _: None)
     args = [str(exercise), "--submissions", str(tmp_path / "in"), "--out", str(tmp_path / "out")]
-    assert cli.main(args) == 2
+    assert cli.main(args, Selection.from_environment()) == 2
     assert "pip install '.[grading]'" in capsys.readouterr().err
 
 

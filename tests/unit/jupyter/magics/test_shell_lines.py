@@ -64,11 +64,13 @@ def test_a_cell_body_reaches_a_pipeline(shell: Any, fake_docker_on_path: Path) -
 def test_our_docker_on_path_runs_our_command_line(folders: Path) -> None:
     for _ in range(2):
         surface = BufferSurface()
-        code = sh.run_shell("cd / && docker --help | head -n 2", surface)
+        code = sh.run_shell(
+            "cd / && docker --help | head -n 2", surface, selection=Selection.from_environment()
+        )
         assert code == 0, surface.stderr
         assert surface.stdout.strip().startswith("Usage:")
     assert len(list((folders / "run" / "bin").glob("*/docker"))) == 1
-    code = sh.run_shell("docker ps", surface)
+    code = sh.run_shell("docker ps", surface, selection=Selection.from_environment())
     assert code == 1
     assert "Cannot connect to the Docker daemon" in surface.stderr
 
@@ -78,15 +80,19 @@ def test_kubectl_in_a_line_asks_the_labs_cluster_and_no_other(
 ) -> None:
     monkeypatch.delenv("KUBECONFIG", raising=False)
     surface = BufferSurface()
-    assert sh.run_shell("kubectl get pods", surface) == 1
+    assert sh.run_shell("kubectl get pods", surface, selection=Selection.from_environment()) == 1
     assert "there is no cluster" in surface.stderr
 
 
 def test_stdout_and_stderr_stay_separate_and_the_exit_status_is_kept() -> None:
     surface = BufferSurface()
-    code = sh.run_shell("echo a; echo b >&2; exit 7", surface)
+    code = sh.run_shell(
+        "echo a; echo b >&2; exit 7", surface, selection=Selection.from_environment()
+    )
     assert (surface.stdout, surface.stderr, code) == ("a\n", "b\n", 7)
-    assert sh.run_shell("kill -9 $$", BufferSurface()) == 137
+    assert (
+        sh.run_shell("kill -9 $$", BufferSurface(), selection=Selection.from_environment()) == 137
+    )
 
 
 def test_the_stop_button_interrupts_the_whole_line() -> None:
@@ -97,7 +103,9 @@ def test_the_stop_button_interrupts_the_whole_line() -> None:
     timer.start()
     with pytest.raises(KeyboardInterrupt):
         sh.run_shell(
-            "trap 'echo got it; exit 0' INT; echo begun; while :; do sleep 0.05; done", surface
+            "trap 'echo got it; exit 0' INT; echo begun; while :; do sleep 0.05; done",
+            surface,
+            selection=Selection.from_environment(),
         )
     timer.join()
     assert surface.stdout == "begun\ngot it\n"

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from labkit.client.selection import Selection
 from labkit.grading.submissions.given_cells import notebook_seed, restore_given_cells
 from labkit.instructor.authoring.course.cli import main
 from labkit.lessons.checks.exercise import Exercise
@@ -20,7 +21,7 @@ KEY = "personal_seeds = true"
 
 
 def course(line):
-    assert not main(line.split())
+    assert not main(line.split(), selection=Selection.from_environment())
 
 
 def change(path, old, new):

@@ -39,7 +39,7 @@ class Work:
     def __init__(self):
         self.cells = {"level-1": "", "incident": "", "evidence": "", "repair": "", "below": ""}
         LabPaths.from_environment().prepare()
-        history.open_exercise("test", Path.cwd())
+        history.open_exercise("test", Path.cwd(), paths=LabPaths.from_environment())
         self.run("incident", "%lab drill incident volumes --seed {seed}")
         Path("drill-shop7").mkdir()
         Path("drill-shop7/compose.yaml").write_bytes(ORIGINAL)
@@ -49,18 +49,27 @@ class Work:
         if cell_id != "labkit-panel":
             self.cells[cell_id] = source
         run = {"source": source, "at": time.time(), "deleted": []}
-        record.add(record.OwnershipEntry(OWNER, step, "run", "", cell_id, "", run))
+        record.add(
+            record.OwnershipEntry(OWNER, step, "run", "", cell_id, "", run),
+            paths=LabPaths.from_environment(),
+        )
         if request:
             self._request(step, source, request, target)
         if "--again" in source:
             os.environ[history.RUN_VARIABLE] = f"{OWNER}/{step}"
-            note_restart(RESTART)
+            note_restart(RESTART, Selection.from_environment())
             del os.environ[history.RUN_VARIABLE]
-        record.add(record.OwnershipEntry.event(OWNER, step, "effect", {}))
+        record.add(
+            record.OwnershipEntry.event(OWNER, step, "effect", {}),
+            paths=LabPaths.from_environment(),
+        )
 
     def _request(self, step, command, request, target):
         detail = {"command": command, "request": request}
-        record.add(record.OwnershipEntry(OWNER, step, "request", "", "", target, detail))
+        record.add(
+            record.OwnershipEntry(OWNER, step, "request", "", "", target, detail),
+            paths=LabPaths.from_environment(),
+        )
 
     def type(self, line, request, target="shop7"):
         def run(selection):
@@ -108,7 +117,11 @@ class Work:
         ]
         path = Path("test.ipynb").absolute()
         path.write_text(json.dumps({"cells": cells, "metadata": {}, "nbformat": 4}))
-        packed = json.loads(ExerciseHistory(None, "test", path).with_restarts(path.read_bytes()))
+        packed = json.loads(
+            ExerciseHistory(None, "test", path, lab=LabPaths.from_environment()).with_restarts(
+                path.read_bytes()
+            )
+        )
         lines = "\n".join("".join(cell["source"]) for cell in packed["cells"]).splitlines()
         code = [line for line in lines if line and not line.startswith("#")]
         return code[code.index(self.cells["incident"]) + 1 :]
@@ -125,14 +138,14 @@ def test_a_false_start_that_was_overwritten_needs_no_restart(work):
     work.run("labkit-panel", AGAIN)
     work.repair()
     assert work.replayed() == ["answer('evidence', 1)", REPAIR]
-    assert find_unsaved(record.entries(OWNER), work.saved, ()) == []
+    assert find_unsaved(record.entries(OWNER, LabPaths.from_environment()), work.saved, ()) == []
 
 
 @pytest.mark.parametrize("origin", ["labkit-panel", "terminal", "deleted"])
 def test_a_restart_that_is_in_no_cell_follows_the_false_start(work, origin):
     work.remove()
     if origin == "terminal":
-        note_restart(RESTART)
+        note_restart(RESTART, Selection.from_environment())
     else:
         work.run(origin, AGAIN)
         work.cells.pop(origin, None)
@@ -197,7 +210,7 @@ def test_the_cells_of_other_levels_are_not_repeated(work):
 )
 def test_typed_commands_on_what_the_restart_removed_are_left_out(work, line, request_line):
     work.type(line, request_line)
-    note_restart(RESTART)
+    note_restart(RESTART, Selection.from_environment())
     work.type(REPAIR[1:], "POST /containers/shop7/exec")
     work.include()
     assert work.replayed() == [REPAIR]
@@ -206,7 +219,7 @@ def test_typed_commands_on_what_the_restart_removed_are_left_out(work, line, req
 def test_an_attempt_whose_effect_may_outlive_the_restart_is_repeated_whole(work):
     work.type(REPAIR[1:], "POST /containers/shop7/exec")
     work.type("docker commit shop7 saved", "POST /commit", "")
-    note_restart(RESTART)
+    note_restart(RESTART, Selection.from_environment())
     work.type("docker run saved", "POST /containers/c0ffee/start", "c0ffee")
     work.include()
     assert work.replayed() == [REPAIR, "%docker commit shop7 saved", AGAIN, "%docker run saved"]

@@ -48,7 +48,10 @@ def ran(cell_id, source="", request="", *, has_failed=False, stamps=()):
     details |= {"request": {"command": source, "request": request}} if request else {}
     details["effect"] = {"has_failed": has_failed, "stamps": dict(stamps)}
     for kind, detail in details.items():
-        record.add(record.OwnershipEntry(OWNER, step, kind, "", cell_id, "", detail))
+        record.add(
+            record.OwnershipEntry(OWNER, step, kind, "", cell_id, "", detail),
+            paths=LabPaths.from_environment(),
+        )
 
 
 def typed(*lines, status=0, meanwhile=lambda: None, report=lambda _: None, objects=()):
@@ -117,7 +120,10 @@ def sent(line, *requests):
         for text in requests:
             request, _, name = text.rpartition(" ")
             detail = {"command": f"%{line}", "request": request}
-            record.add(record.OwnershipEntry(OWNER, step, "request", "", "", name, detail))
+            record.add(
+                record.OwnershipEntry(OWNER, step, "request", "", "", name, detail),
+                paths=LabPaths.from_environment(),
+            )
 
     typed(line, report=report)
 
@@ -338,7 +344,10 @@ def test_a_kill_leaves_the_students_files_as_they_are(short_tmp):
 def test_the_commands_that_an_earlier_release_recorded_are_offered():
     for line in ("%compose up", "%compose up", "!labkit chaos heal", "%compose up"):
         detail = {"command": line, "directory": "my app", "request": "POST /"}
-        record.add(record.OwnershipEntry(OWNER, "", "request", "", "", "", detail))
+        record.add(
+            record.OwnershipEntry(OWNER, "", "request", "", "", "", detail),
+            paths=LabPaths.from_environment(),
+        )
     assert last_lines() == ["setup: %compose up", "setup: %lab chaos heal", "setup: %compose up"]
     assert "cwd='my app'" in offered()[0][1]
     assert offered(CELLS | {str(n): code for n, (_, code) in enumerate(offered())}) == []

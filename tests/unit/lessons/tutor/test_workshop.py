@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from labkit.client.selection import Selection
 from labkit.instructor.authoring.course.check import check_course
 from labkit.instructor.authoring.course.cli import main
 from labkit.lessons.copy.learner_copy import choose_route, copy_course
@@ -53,13 +54,13 @@ def test_the_short_route_goes_on_with_what_the_workshop_has_skipped(tmp_path, mo
 
 
 def test_an_instructor_gets_slides_and_a_course_that_can_be_published(monkeypatch):
-    assert main(["new", "afternoon", "--workshop"]) == 0
+    assert main(["new", "afternoon", "--workshop"], selection=Selection.from_environment()) == 0
     monkeypatch.chdir("afternoon")
     course, places = load_course(Path.cwd()), []
     for path in course.chapters.values():
         places += part_places(read_document(Path("lectures", path.name))["cells"])
     assert places == PARTS.split()
-    assert main(["publish", "../out"]) == 0
+    assert main(["publish", "../out"], selection=Selection.from_environment()) == 0
     assert PRIMER in ("../out" / RAFT).read_text()
     assert Path("../out/timetable.md").read_text().count(" min)") == len(places)
     settings = Path("course.toml")

@@ -53,7 +53,10 @@ def test_no_seed_draws_the_own_fault_until_it_is_repaired():
 
 def test_the_incident_that_is_built_counts_beside_the_notebooks_seed():
     seed = next(seed for seed in range(9) if drill_of("volumes", seed).names != (OWN,))
-    save_incident(IncidentRecord("volumes", seed, "07-volumes", "/", [], "", is_built=True))
+    save_incident(
+        IncidentRecord("volumes", seed, "07-volumes", "/", [], "", is_built=True),
+        LabPaths.from_environment(),
+    )
     assert unrepaired_variants("volumes", LabPaths.from_environment()) == {
         OWN,
         *drill_of("volumes", seed).names,

@@ -48,7 +48,10 @@ def world_with(answer, variants=None, seed=1):
 
 def save(variant):
     names = {"variant_name": variant.name, "values_seed": variant.values_seed}
-    save_incident(IncidentRecord("volumes", variant.seed, "07-volumes", "/", [], "", **names))
+    save_incident(
+        IncidentRecord("volumes", variant.seed, "07-volumes", "/", [], "", **names),
+        LabPaths.from_environment(),
+    )
 
 
 @pytest.mark.usefixtures("later_catalogue")

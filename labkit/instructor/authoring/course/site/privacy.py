@@ -20,6 +20,7 @@ from typing import Any
 import labkit
 from labkit.commands.lab.anonymize import DIRECTORY, HOST, USER, identifying_names
 from labkit.instructor.authoring.course.site.run import Moment, Run
+from labkit.records.course.course_copy import learner_lab
 
 _MOUNTS = Path("/proc/self/mounts")
 _HOME, _FIRST_USER_ID = "/home/student", 1000
@@ -50,7 +51,7 @@ class MachineMask:
     def __init__(self, chapter: str, directories: Iterable[Path] = ()) -> None:
         names = dict(_mounts())
         personal = [*map(str, directories), str(Path(labkit.__file__).parents[1])]
-        for name, mask in identifying_names():
+        for name, mask in identifying_names(learner_lab()):
             if mask != DIRECTORY:
                 names[name] = _REPLACEMENTS.get(mask, mask)
             elif name.startswith("/"):
