@@ -102,7 +102,7 @@ def _inspect_in_own_kernel(pid: int | str) -> dict[str, Any] | None:
     Return None for a process of this machine: the lab uses the machine's kernel, or the process is
     the caller or its child.
     """
-    paths = LabPaths.from_environment()
+    paths = LabPaths.from_environment()  # noqa: TID251 - an entrance
     if pid == "self" or int(pid) == os.getpid() or not paths.lab_socket.exists():
         return None
     try:

@@ -64,7 +64,7 @@ def _run(name: str, args: list[str]) -> int:
     def run(selection: Selection) -> int:
         return handler([*first_args, *args], selection=selection)
 
-    selection = Selection.from_environment()
+    selection = Selection.from_environment()  # noqa: TID251 - an entrance
     is_incident = [name, *args[:1]] == ["drill", "incident"]
     # Outside an exam, starting an incident again records itself.
     if name in _RECORDED or (is_incident and running_exam(selection.paths)):
@@ -78,12 +78,12 @@ def _run(name: str, args: list[str]) -> int:
 
 def run_installed(program: str, argv: Sequence[str]) -> int:
     """Run `docker …`, `kubectl …` or `helm …` with the installed `program`, and record it."""
-    from labkit.base.variables import ENVIRONMENT, replace_environment
+    from labkit.base.variables import ENVIRONMENT, replace_environment  # noqa: TID251 - it replaces an installed client
     from labkit.cli.terminal.installed_client import needs_own_client, run_client
     from labkit.cli.terminal.recorded import run_recorded
     from labkit.client.selection import Selection
 
-    selection = Selection.from_environment()
+    selection = Selection.from_environment()  # noqa: TID251 - an entrance
 
     def run() -> int:
         if needs_own_client(program, argv, selection):

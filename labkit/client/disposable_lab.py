@@ -177,4 +177,4 @@ def _watch(paths: LabPaths, directory: Path) -> None:
 
 # Jupyter kills a kernel's children with the kernel, so the watcher is a grandchild.
 if __name__ == "__main__" and not os.fork():
-    _watch(LabPaths.from_environment(), Path(sys.argv[1]))
+    _watch(LabPaths.from_environment(), Path(sys.argv[1]))  # noqa: TID251 - an entrance

@@ -14,7 +14,7 @@ from pathlib import Path
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
-from labkit.base.variables import ENVIRONMENT, replace_environment
+from labkit.base.variables import ENVIRONMENT
 from labkit.client.engine_api import LabApi
 from labkit.client.node_contexts import node_contexts
 from labkit.client.proxy_bypass import is_extended

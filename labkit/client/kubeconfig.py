@@ -15,7 +15,6 @@ from urllib.parse import quote, urlsplit
 from labkit.base.errors import CommandError
 from labkit.base.files.shapes import shape_error
 from labkit.base.files.text_files import decode, describe_yaml_error, read_bytes, read_text
-from labkit.base.lab.paths import LabPaths
 from labkit.client.selection import Selection
 
 if TYPE_CHECKING:
@@ -185,9 +184,7 @@ def _pipe_path(content: bytes) -> Iterator[str]:
         yield f"/dev/fd/{reader}"
 
 
-def config_files(
-    selection: Selection, explicit: str = "", context: str = ""
-) -> list[Path]:
+def config_files(selection: Selection, explicit: str = "", context: str = "") -> list[Path]:
     """Return the kubeconfig files to read: `explicit`, KUBECONFIG, or the lab's own.
 
     When `context` is given, the default also includes the user's ~/.kube/config.

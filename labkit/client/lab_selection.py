@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 import json
-import os
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from pathlib import Path
 
 from labkit.base.errors import NotFound
 from labkit.base.files.stored_file import replace_file
 from labkit.base.lab.paths import LabPaths
-from labkit.client import inherited, proxy_bypass
-from labkit.client.lesson_labs import select
 from labkit.client.selection import Selection
 from labkit.records.labs.labs import (
     PRACTICE,

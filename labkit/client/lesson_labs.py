@@ -10,7 +10,6 @@ from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure, Una
 from labkit.base.files.disk_space import WAY_OUT, is_nearly_full
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.cell_phase import phase
-from labkit.base.variables import replace_environment
 from labkit.client.engine_api import LabApi
 from labkit.client.selection import Selection
 from labkit.client.spawn import ensure_daemon, run_module

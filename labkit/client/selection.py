@@ -86,7 +86,7 @@ class Selection:
         chosen = _without_implicit(variables, (*TARGET_VARIABLES, "DOCKER_CONFIG"))
         cluster = {name: chosen.pop(name) for name in CLUSTER_VARIABLES if name in chosen}
         return cls(
-            paths=LabPaths.from_environment(variables),
+            paths=LabPaths.from_environment(variables),  # noqa: TID251 - this is the reader
             engine=EngineSettings(chosen, defaults_to_lab=bool(variables.get(LAB_ENGINE_VARIABLE))),
             cluster=cluster,
             is_in_lesson=bool(variables.get(IMPLICIT_KUBECONFIG_VARIABLE)),
@@ -105,7 +105,7 @@ class Selection:
     def environment(self, base: Mapping[str, str] = ENVIRONMENT) -> dict[str, str]:
         """Return the environment of a child: `base`, with this selection instead of its own."""
         variables = {name: value for name, value in base.items() if name not in _REPLACED}
-        if LabPaths.from_environment(base) != self.paths:
+        if LabPaths.from_environment(base) != self.paths:  # noqa: TID251 - this is the reader
             variables |= {"LABKIT_HOME": str(self.paths.home), "LABKIT_RUN": str(self.paths.run)}
         if self.is_in_lesson:
             variables = with_bypass(variables)

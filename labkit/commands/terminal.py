@@ -275,7 +275,11 @@ def resume_lesson(paths: LabPaths) -> None:
 
 
 def run_for_lab(
-    name: str, work: Callable[[LabClient, TerminalSurface], int], selection: Selection, *, timeout_s: float | None = None
+    name: str,
+    work: Callable[[LabClient, TerminalSurface], int],
+    selection: Selection,
+    *,
+    timeout_s: float | None = None,
 ) -> int:
     """Run `labkit NAME …` in a terminal, starting the lab if needed and printing any error."""
     from labkit.client import LabClient, ensure_daemon

@@ -24,7 +24,7 @@ from labkit.base.lab.lab_state import REFUSAL, REPAIR_LOG
 from labkit.base.lab.paths import LabPaths
 from labkit.base.lab.start_options import inherited_start_options
 from labkit.base.linux.privileges import is_administrator
-from labkit.base.variables import ENVIRONMENT, replace_environment
+from labkit.base.variables import ENVIRONMENT, replace_environment  # noqa: TID251 - they are the settings of this process
 from labkit.daemon.common import daemonize, sockets
 from labkit.daemon.http.aiohttp_import import import_aiohttp
 from labkit.daemon.uml import kernel_selection, migration_commit
@@ -45,7 +45,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     # The signal mask is inherited from the starting thread, which may have blocked SIGTERM.
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
     options = parse(sys.argv[1:] if argv is None else argv)
-    paths = LabPaths.from_environment()
+    paths = LabPaths.from_environment()  # noqa: TID251 - an entrance
     report = daemonize.detach(wanted=options.detach)
     try:
         return _run_daemon(options, paths, report)

@@ -222,7 +222,7 @@ class _WorkerState:
                 extractor.write(f"{run.exercise}/{name}", data, mode & 0o777)
         exercise = Exercise.load(work / "exercise" / run.exercise)
         grader = replace(
-            self.resources.enter_context(open_grader(exercise, Selection.from_environment())),
+            self.resources.enter_context(open_grader(exercise, Selection.from_environment())),  # noqa: TID251 - an entrance
             limits=run.limits,
             seed=run.seed,
             seeds_differ=run.seeds_differ,

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from labkit.base.variables import replace_environment
+from labkit.base.variables import replace_environment  # noqa: TID251 - nbgrader passes it on to kernels
 from labkit.client.disposable_lab import DisposableLab, wait_for_abandoned_labs
 from labkit.records.labs.labs import SETTING
 

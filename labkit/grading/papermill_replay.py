@@ -60,7 +60,7 @@ def grade_notebook(
         _LOG.info("The checks are those of %s", exercise.folder)
         exercise = exercise.for_notebook(notebook)
         try:
-            grader = stack.enter_context(open_grader(exercise, Selection.from_environment()))
+            grader = stack.enter_context(open_grader(exercise, Selection.from_environment()))  # noqa: TID251 - an entrance
         except NoSandbox as error:
             if os.getenv("LABKIT_EXERCISE"):  # the caller asked for a mark
                 raise

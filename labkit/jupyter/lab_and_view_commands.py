@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
 from labkit.base.errors import CommandError
-from labkit.base.lab.paths import LabPaths
 from labkit.client.selection import Selection
 from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree

@@ -46,7 +46,7 @@ def testbed(script: str, *, keep: bool = False, needs: Sequence[str] = ()) -> No
     skipped if the machine lacks one of its `needs`: `overlay`, `cgroups` or `network`.
     """
     _running.close()
-    selection = Selection.from_environment()
+    selection = Selection.from_environment()  # noqa: TID251 - an entrance
     try:
         if not is_grading():
             ensure_daemon(selection.paths)

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-from labkit.client.selection import Selection
 import os
 import pwd
 import shutil
@@ -15,6 +14,7 @@ import textwrap
 from collections.abc import Sequence
 
 from labkit.base.errors import CommandError, SystemFailure, Unsupported
+from labkit.client.selection import Selection
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface

@@ -107,7 +107,7 @@ def transfer(said: Any, image: str) -> None:
     from labkit.commands.docker.registry.credentials import auth_header
     from labkit.views.common.display import show_static
 
-    selection = Selection.from_environment()
+    selection = Selection.from_environment()  # noqa: TID251 - an entrance
     try:
         require_lab_engine("the transfer diagram", "the lab's registry client", selection=selection)
     except NeedsLab as error:

@@ -31,7 +31,7 @@ class DaemonFile:
     """
 
     def __init__(self, path: Path | None = None) -> None:
-        self.path = path or LabPaths.from_environment().own.home / "etc" / "daemon.json"
+        self.path = path or LabPaths.from_environment().own.home / "etc" / "daemon.json"  # noqa: TID251 - the settings of the daemon that runs this
         try:
             values = text_files.read_settings(self.path.read_bytes(), self.path.name)
         except FileNotFoundError:

@@ -10,10 +10,10 @@ from copy import deepcopy
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import LabkitError, SystemFailure
+from labkit.client.actor import Actor
 from labkit.client.chapter_scope import Request, named_volumes, with_labels
 from labkit.client.engine_api import EngineApi
 from labkit.client.ownership import record
-from labkit.client.actor import Actor
 from labkit.client.ownership.engine_objects import (
     POD_LABEL,
     VOLUME_LABEL,

@@ -14,10 +14,10 @@ from itertools import pairwise
 
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.kubeapi.programs import find_program
+from labkit.client.actor import Actor
 from labkit.client.kube_api import KubeApi
 from labkit.client.kubeconfig import read_context
 from labkit.client.ownership import record
-from labkit.client.actor import Actor
 from labkit.client.ownership.kube_guard import KubeGuard
 from labkit.client.ownership.kube_objects import Object
 from labkit.client.selection import Selection
@@ -27,7 +27,7 @@ _CHANGES = ("install", "upgrade", "rollback", "uninstall", "delete", "del", "un"
 
 def main(arguments: Sequence[str]) -> int:
     """Run Helm on the lab's cluster, unless `--kubeconfig` names another, and return its status."""
-    selection = Selection.from_environment()
+    selection = Selection.from_environment()  # noqa: TID251 - an entrance
     try:
         program = find_program("helm")
         if program is None:

@@ -36,9 +36,7 @@ def _marker(paths: LabPaths) -> Path:
     return (paths.run if paths == paths.own else paths.home) / "open-exercise"
 
 
-def open_exercise(
-    exercise: str, directory: Path = Path(), *, paths: LabPaths
-) -> None:
+def open_exercise(exercise: str, directory: Path = Path(), *, paths: LabPaths) -> None:
     """Attribute commands outside any cell to `exercise`: in a shared lab, for the next hours."""
     with suppress(OSError):
         _marker(paths).write_bytes(os.fsencode(f"{owner_of(exercise)}\n{directory.resolve()}"))

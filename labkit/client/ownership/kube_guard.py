@@ -9,9 +9,9 @@ from http.client import HTTPMessage
 from typing import Any
 
 from labkit.base.errors import CommandError
+from labkit.client.actor import Actor
 from labkit.client.kube_api import KubeApi
 from labkit.client.ownership import data, record
-from labkit.client.actor import Actor
 from labkit.client.ownership.guard import Guard, interrupt_deferred
 from labkit.client.ownership.kube_objects import (
     LAB,

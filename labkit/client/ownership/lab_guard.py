@@ -10,8 +10,8 @@ from typing import Any
 
 from labkit.base.errors import LabkitError
 from labkit.base.lab.paths import LabPaths
-from labkit.client.ownership import data, record
 from labkit.client.actor import Actor
+from labkit.client.ownership import data, record
 from labkit.client.ownership.guard import Guard
 from labkit.client.ownership.lab_objects import Lab
 from labkit.client.selection import Selection

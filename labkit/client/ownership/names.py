@@ -49,9 +49,7 @@ _REMOVALS = {
 """In the order of removal: an object comes before those that it uses."""
 
 
-def conflicts(
-    owner: str, names: Mapping[str, Any], selection: Selection
-) -> dict[str, str | None]:
+def conflicts(owner: str, names: Mapping[str, Any], selection: Selection) -> dict[str, str | None]:
     """Return the objects that hold one of `names` and are not `owner`'s.
 
     Each comes with the chapter or exercise that left it, or None if it is the learner's. `names`

@@ -181,9 +181,7 @@ def existing(owner: str, selection: Selection) -> list[OwnershipEntry]:
     return present
 
 
-def missing(
-    recorded: list[OwnershipEntry], selection: Selection
-) -> list[OwnershipEntry]:
+def missing(recorded: list[OwnershipEntry], selection: Selection) -> list[OwnershipEntry]:
     """Return the entries whose objects are gone, and were not replaced by one of the same name."""
     gone = []
     with closing(_Targets(recorded, selection)) as targets:

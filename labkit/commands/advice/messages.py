@@ -6,7 +6,6 @@ import re
 from collections.abc import Callable, Iterable
 
 from labkit.client.diagnosis.docker_messages import advise
-from labkit.client.selection import Selection
 from labkit.records.help_policy import Help, HelpPolicy
 
 # The messages that are about a line's own words, or about the lab itself.

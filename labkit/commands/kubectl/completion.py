@@ -17,7 +17,7 @@ from labkit.commands.kubectl.commands import GLOBAL, command_first, command_tree
 from labkit.commands.kubectl.discovery import Kind, RestMapper
 
 if TYPE_CHECKING:
-    from labkit.base.lab.paths import LabPaths
+    pass
 
 
 _TIMEOUT_S = 0.5

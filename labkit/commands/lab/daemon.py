@@ -147,8 +147,7 @@ _VALIDATORS: Validators = {
 }
 
 
-def main(
-    words: Sequence[str], surface: Surface | None = None, *, selection: Selection) -> int:
+def main(words: Sequence[str], surface: Surface | None = None, *, selection: Selection) -> int:
     """Run `labkit WORDS`; only a command that needs the daemon starts it. Raises LabkitError."""
     from labkit.client import LabClient, ensure_daemon
     from labkit.commands.terminal import TerminalSurface

@@ -21,9 +21,7 @@ _TIMEOUT_S = 60.0
 _POLL_S = 0.1
 
 
-def enable(
-    kubeconfig: str, *, is_upstream: bool = False, selection: Selection
-) -> list[str]:
+def enable(kubeconfig: str, *, is_upstream: bool = False, selection: Selection) -> list[str]:
     """Install what is missing, and return the names of the CRDs that are not the lab's own.
 
     The objects belong to the cluster and to no chapter, so the client records no owner. Raises

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from labkit.client.selection import Selection
 import os
 import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from labkit.base.errors import NotFound
-from labkit.base.lab.paths import LabPaths
+from labkit.client.selection import Selection
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface

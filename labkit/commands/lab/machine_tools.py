@@ -111,7 +111,7 @@ def main(program: str, args: Sequence[str], run: Callable[[Sequence[str]], int])
 
     try:
         if program == "docker-machine" and list(args[:1]) == ["ip"]:
-            print(_machine_address(args[1] if len(args) > 1 else "", Selection.from_environment()))
+            print(_machine_address(args[1] if len(args) > 1 else "", Selection.from_environment()))  # noqa: TID251 - an entrance
             return 0
         argv, ignored = translate(program, args)
     except LabkitError as error:

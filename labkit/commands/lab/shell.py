@@ -90,9 +90,7 @@ def environment(selection: Selection) -> dict[str, str]:
     return variables | {"PATH": f"{wrappers_without((), selection.paths)}{os.pathsep}{path}"}
 
 
-def popen(
-    script: str, *, stdin: int, stderr: int, selection: Selection
-) -> subprocess.Popen[bytes]:
+def popen(script: str, *, stdin: int, stderr: int, selection: Selection) -> subprocess.Popen[bytes]:
     """Start `sh -c script` in a new session, with its output in a pipe."""
     return subprocess.Popen(
         ["/bin/sh", "-c", script],
@@ -111,9 +109,7 @@ def send_signal(process: subprocess.Popen[bytes], number: signal.Signals) -> Non
             os.killpg(process.pid, number)
 
 
-def run_shell(
-    script: str, sink: _Sink, *, stdin: bytes | None = None, selection: Selection
-) -> int:
+def run_shell(script: str, sink: _Sink, *, stdin: bytes | None = None, selection: Selection) -> int:
     """Run a shell command line, streaming its output, and return its exit status as sh does.
 
     The stop button reaches the line as SIGINT; pressed three times it is SIGKILL. Raises

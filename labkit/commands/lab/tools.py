@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from labkit.client.selection import Selection
 import hashlib
 import os
 import platform
@@ -20,6 +19,7 @@ from labkit.base.errors import InvalidParameter, SystemFailure, Unavailable, Uns
 from labkit.base.files.stored_file import locked
 from labkit.base.kubeapi.programs import find_program, tools_directory
 from labkit.base.network.download import download
+from labkit.client.selection import Selection
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.surface import Surface

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from labkit.client.selection import Selection
 import time
 from collections.abc import Sequence
 
@@ -13,6 +12,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
 from labkit.client.lab_trash import LabTrash
 from labkit.client.ownership.lab_objects import Lab
+from labkit.client.selection import Selection
 from labkit.client.spawn import ensure_daemon
 from labkit.client.storage import expire_trash, run_action
 from labkit.client.trash.files import FileTrash

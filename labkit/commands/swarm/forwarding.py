@@ -37,9 +37,7 @@ def is_forwarded(words: Sequence[str]) -> bool:
     return bool(words) and COMMANDS.find(docker_words(words))[1] is not None
 
 
-def complete(
-    words: Sequence[str], current: str, selection: Selection
-) -> list[Completion]:
+def complete(words: Sequence[str], current: str, selection: Selection) -> list[Completion]:
     """Return the completions of `current` after `words`, with the names that a manager knows."""
     client = Client.selected(selection)
     if not is_forwarded(words):

@@ -40,7 +40,7 @@ _GENERATIONS = (50_000, 20, 50)
 def main() -> int:
     """Run the cluster until SIGTERM and return the exit code."""
     name, pipe = sys.argv[1], int(sys.argv[2])
-    paths = LabPaths.from_environment()
+    paths = LabPaths.from_environment()  # noqa: TID251 - an entrance
     enable_bytecode_cache(paths.own.home)
     import_aiohttp()
     folder = ClusterDirectory(paths, name)

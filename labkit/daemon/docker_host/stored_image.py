@@ -20,7 +20,7 @@ def main() -> None:
     parser.add_argument("output", choices=("id", "archive"))
     parser.add_argument("image")
     args = parser.parse_args()
-    data = LabPaths.from_environment().host_data("default")
+    data = LabPaths.from_environment().host_data("default")  # noqa: TID251 - an entrance
     try:
         with (
             tempfile.TemporaryDirectory() as root,

@@ -54,7 +54,7 @@ _ACTIONS: dict[str, Callable[[LabPaths], object]] = {
 
 def main() -> None:
     """Run the action that the command line names."""
-    own = LabPaths.from_environment().own
+    own = LabPaths.from_environment().own  # noqa: TID251 - an entrance
     if os.geteuid() != 0:
         with suppress(SystemFailure):  # then no file belongs to another user either
             idmap.become_root(idmap.root_mapping("uid"), idmap.root_mapping("gid"))

@@ -63,7 +63,7 @@ def _tear_down(paths: LabPaths) -> None:
 
 def main() -> int:
     """Stop the processes of the lab that the environment names, and return the exit status."""
-    paths = LabPaths.from_environment()
+    paths = LabPaths.from_environment()  # noqa: TID251 - an entrance
     try:
         lock = take_lock(paths)
         _tear_down(paths)

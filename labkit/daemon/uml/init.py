@@ -27,7 +27,7 @@ from typing import Any
 from labkit.base.lab.paths import LabPaths
 from labkit.base.linux.hostfs import mount_hostfs
 from labkit.base.network.host_socket import HOST_SOCKET_ENV
-from labkit.base.variables import ENVIRONMENT, replace_environment
+from labkit.base.variables import ENVIRONMENT, replace_environment  # noqa: TID251 - this is the first process of a kernel
 from labkit.daemon.common.sockets import listen_unix
 from labkit.daemon.uml import host_sync, kernel_selection, mounts, slirp
 from labkit.daemon.uml.kernel_selection import MACHINE

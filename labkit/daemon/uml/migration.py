@@ -36,7 +36,7 @@ _REASON_BYTES = 1 << 16
 def main(argv: Sequence[str]) -> int:
     """Run the migration and return the exit code. A failure is reported to the parent process."""
     (target,) = argv
-    paths = LabPaths.from_environment()
+    paths = LabPaths.from_environment()  # noqa: TID251 - an entrance
     try:
         if target != "copy":
             _lock(paths)

@@ -64,7 +64,7 @@ def _serve(work: Mapping[str, object], run: Path, shared: Sequence[Path]) -> int
 @contextlib.contextmanager
 def _free_home(run: Path) -> Iterator[LabPaths]:
     """Lock and yield an unused home directory, which keeps images between runs."""
-    lab = LabPaths.from_environment()
+    lab = LabPaths.from_environment()  # noqa: TID251 - an entrance
     lab.home.mkdir(mode=0o700, parents=True, exist_ok=True)
     for number in itertools.count(1):
         paths = LabPaths(lab.home / ("commands" if number == 1 else f"commands-{number}"), run)

@@ -28,9 +28,7 @@ def last_check(
     return {}
 
 
-def remember_check(
-    report: Report, paths: LabPaths, *, only_if_better: bool = False
-) -> None:
+def remember_check(report: Report, paths: LabPaths, *, only_if_better: bool = False) -> None:
     """Store a result for the whole exercise.
 
     Hand in checks the lab too, but `only_if_better`: the student may have cleaned up after Check.

@@ -12,7 +12,6 @@ from labkit.base.errors import LabkitError
 from labkit.base.types import JsonDict
 from labkit.client.diagnosis.kube_facts import cluster_of
 from labkit.client.diagnosis.kube_waits import condition_message, old_replicas, stuck_workload
-from labkit.client.selection import Selection
 from labkit.lessons.checks.card import Remark
 from labkit.lessons.checks.report import Report
 from labkit.lessons.checks.state.errors import Missing

@@ -98,7 +98,7 @@ def main(host_store: Path) -> None:
     """Serve until the grader disconnects. `host_store` has the packages that labs may install."""
     connection = Connection(os.dup(sys.stdin.fileno()))
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # stdout is the connection too
-    paths = LabPaths.from_environment()
+    paths = LabPaths.from_environment()  # noqa: TID251 - an entrance
     images = paths.home / "grading" / "images"
     packages = shared_package_directory(images)
     packages.mkdir(parents=True, exist_ok=True)

@@ -30,7 +30,7 @@ from typing import Any
 
 from labkit.base.lab.paths import WRITABLE_RUN
 from labkit.base.linux import syscalls as sc
-from labkit.base.variables import replace_environment
+from labkit.base.variables import replace_environment  # noqa: TID251 - a forked child becomes another program
 from labkit.client.kustomize import MISSING_RECORD
 from labkit.grading.sandbox.plan import HOSTNAME, LAB_HOME, LAB_RUN, STUDENT_HOME, Plan
 from labkit.grading.sandbox.rootfs import build_root, locked_flags

@@ -155,4 +155,4 @@ def _grade_sample(options: Options) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:], Selection.from_environment()))
+    sys.exit(main(sys.argv[1:], Selection.from_environment()))  # noqa: TID251 - an entrance

@@ -54,7 +54,7 @@ class _Loaded:
         """Return the notebook for one line, with the selection at its start."""
         from labkit.jupyter.magics.line import NotebookKernel
 
-        return NotebookKernel(self._shell, self.session, Selection.from_environment())
+        return NotebookKernel(self._shell, self.session, Selection.from_environment())  # noqa: TID251 - an entrance
 
     def poll(
         self, command: str, pattern: re.Pattern[str], count: int | None, timeout_s: float

@@ -49,7 +49,7 @@ def switch_engine(command: str) -> int:
             if name in _ENGINE_VARIABLES:
                 changes[name] = value if verb == "export" else None
     set_variables(changes)
-    if host := Selection.from_environment().engine.host:
+    if host := Selection.from_environment().engine.host:  # noqa: TID251 - an entrance
         print(f"This notebook now uses the engine at {host}. To return: %env DOCKER_HOST=")
     else:
         print("This notebook uses its default engine again.")

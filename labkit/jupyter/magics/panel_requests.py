@@ -57,7 +57,7 @@ def stand_in(shell: InteractiveShell, lab_name: str, notebook_name: str) -> None
     if lab_name == TOUR_LAB:
         shell.run_line_magic("lab", "separate")
         return
-    selection = Selection.from_environment()
+    selection = Selection.from_environment()  # noqa: TID251 - an entrance
     lab = find_lab(lab_name, selection.paths)
     if lab is None:
         return

@@ -91,6 +91,6 @@ if __name__ == "__main__":
     time.sleep(_DELAY_S)
     while build_percent() is not None:  # the lesson needs the kernel's modules sooner
         time.sleep(1)
-    kernels_selection = Selection.from_environment()
+    kernels_selection = Selection.from_environment()  # noqa: TID251 - an entrance
     with locked(kernels_selection.paths.image_cache / "prefetch"):
         prefetch_images(sys.argv[1:], kernels_selection)

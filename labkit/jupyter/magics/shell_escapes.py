@@ -79,7 +79,7 @@ class ShellEscapes(Stage):
 
     def _begin_line(self) -> Selection:
         """Return a shell line's selection, which an earlier line of the cell may have changed."""
-        selection = Selection.from_environment()
+        selection = Selection.from_environment()  # noqa: TID251 - an entrance
         follow_choice(self._shell, selection)
         return selection
 
@@ -188,7 +188,7 @@ def _run_client(shell: InteractiveShell, command: str) -> None:
 
     from labkit.jupyter.magics.shell_line import run_shell_line
 
-    code = shell.user_ns["_exit_code"] = run_shell_line(command, Selection.from_environment())
+    code = shell.user_ns["_exit_code"] = run_shell_line(command, Selection.from_environment())  # noqa: TID251 - an entrance
     if code and getattr(shell, "system_raise_on_error", False):
         raise CalledProcessError(code, command)
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from labkit.base.output.cell_phase import SERVER_VARIABLE
-from labkit.base.variables import ENVIRONMENT, replace_environment
+from labkit.base.variables import ENVIRONMENT, replace_environment  # noqa: TID251 - Jupyter passes it on to kernels
 from labkit.jupyter.server.request import ROUTE
 
 __all__ = ["ROUTE", "SERVER_VARIABLE"]

@@ -106,7 +106,7 @@ class _LabHandler(_CourseHandler):
             from labkit.jupyter.server.lesson_files import describe_workspace
             from labkit.jupyter.server.workloads import lesson_workloads
 
-            paths, course, lesson = LabPaths.from_environment(), folder.resolve(), path.resolve()
+            paths, course, lesson = LabPaths.from_environment(), folder.resolve(), path.resolve()  # noqa: TID251 - an entrance
             try:
                 lab = lesson_workloads(paths, course, lesson) if path.is_file() else None
                 if lab and lesson.is_relative_to(course):
@@ -145,7 +145,10 @@ class _ClosedHandler(_CourseHandler):
             from labkit.jupyter.server.closed_chapters import can_resume, stop_when_unused
 
             may_stop = partial(
-                can_resume, LabPaths.from_environment(), folder.resolve(), path.resolve()
+                can_resume,
+                LabPaths.from_environment(),  # noqa: TID251 - an entrance
+                folder.resolve(),
+                path.resolve(),
             )
             name = path.relative_to(self.root).as_posix()
             loop.add_callback(stop_when_unused, sessions, name, may_stop)

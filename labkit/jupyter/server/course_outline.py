@@ -217,7 +217,7 @@ def _practice(course: Course) -> JsonDict:
         "title": "Drills",
         "path": DRILL_NOTEBOOK,
         "other_paths": drill_notebooks()[1:],
-        "has_drill": stored_lab("drill", LabPaths.from_environment()) is not None,
+        "has_drill": stored_lab("drill", LabPaths.from_environment()) is not None,  # noqa: TID251 - an entrance
         "due_questions": sum(card.step is not None for card in due),
         "due_drills": _count_drills(due),
         "topics": [{"name": topic, "result": results.get(topic, "")} for topic in TOPICS],

@@ -21,7 +21,7 @@ def _usage_without(names: list[str]) -> JsonDict:
     """Remove these parts, and describe the rest. Raises LabkitError."""
     from labkit.client.storage import find_parts, free_bytes, list_parts, remove_parts
 
-    paths = LabPaths.from_environment()
+    paths = LabPaths.from_environment()  # noqa: TID251 - an entrance
     if names:
         remove_parts(paths, find_parts(paths, names))
     parts = list_parts(paths)

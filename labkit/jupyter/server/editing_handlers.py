@@ -110,7 +110,7 @@ def _review_deck(request: _Handler) -> object:
     from labkit.practice.drills.deck import next_card
 
     copy = request.course_copy()
-    deck = next_card(copy, LabPaths.from_environment())
+    deck = next_card(copy, LabPaths.from_environment())  # noqa: TID251 - an entrance
     return {**deck, "folder": os.path.relpath(copy, request.root)}
 
 
@@ -118,7 +118,7 @@ def _review_answer(request: _Handler) -> object:
     from labkit.practice.drills.deck import answer_card
 
     key, choice = request.texts("key", "choice")
-    return answer_card(request.course_copy(), key, choice, LabPaths.from_environment())
+    return answer_card(request.course_copy(), key, choice, LabPaths.from_environment())  # noqa: TID251 - an entrance
 
 
 _ROUTES = (

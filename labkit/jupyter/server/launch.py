@@ -42,7 +42,7 @@ def _report_running_labs() -> None:
 
     # The terminal may have been closed, or the user may press Ctrl+C once more.
     with suppress(LabkitError, OSError, KeyboardInterrupt):
-        print(format_still_running(list_labs(LabPaths.from_environment())), end="", flush=True)
+        print(format_still_running(list_labs(LabPaths.from_environment())), end="", flush=True)  # noqa: TID251 - an entrance
 
 
 if __name__ == "__main__":

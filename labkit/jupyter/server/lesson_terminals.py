@@ -130,7 +130,7 @@ def start_in_lessons(manager: Any, root: Path, scripts: Path, *, only_named: boo
             return create(**options)
         if only_named and not str(options.get("name")).startswith(_PREFIX):
             return create(**options)
-        paths = LabPaths.from_environment()
+        paths = LabPaths.from_environment()  # noqa: TID251 - an entrance
         try:
             requested = options.pop("lab", None) or _lab_of_terminal(paths, options.get("name"))
             name, directory = _location(paths, root, requested, options.get("cwd"))

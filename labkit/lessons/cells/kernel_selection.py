@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 
-from labkit.base.variables import ENVIRONMENT, replace_environment
+from labkit.base.variables import ENVIRONMENT, replace_environment  # noqa: TID251 - the code in cells reads variables
 from labkit.client.selection import Selection
 
 
@@ -31,7 +31,7 @@ def return_to(earlier: Selection, selection: Selection) -> Selection:
 @contextmanager
 def selecting(selection: Selection) -> Iterator[None]:
     """Publish a selection until the block ends."""
-    previous = Selection.from_environment()
+    previous = Selection.from_environment()  # noqa: TID251 - an entrance
     try:
         publish(selection)
         yield
@@ -59,7 +59,7 @@ def acting_for(selection: Selection, owner: str, step: str) -> Iterator[Selectio
     try:
         yield switch_owner(selection.acting_for(owner, step))
     finally:  # that code may have selected another engine
-        switch_owner(replace(Selection.from_environment(), owner=selection.owner))
+        switch_owner(replace(Selection.from_environment(), owner=selection.owner))  # noqa: TID251 - an entrance
 
 
 def set_variables(changes: Mapping[str, str | None]) -> None:

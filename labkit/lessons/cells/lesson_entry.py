@@ -56,7 +56,7 @@ class LessonEntry:
         """Where the lesson's last cell ended, relative to the notebook if it is below it."""
         self._is_in_workdir = False
         self._is_past_workdir_call = False
-        self.selection = Selection.from_environment()
+        self.selection = Selection.from_environment()  # noqa: TID251 - an entrance
         """The selection of the lesson's cell. `read_selection` renews it after code has run."""
         self.lab: LessonLab | None = None
         """The lesson's own lab, or None while it shares the learner's."""
@@ -69,7 +69,7 @@ class LessonEntry:
 
     def read_selection(self) -> Selection:
         """Take in what the notebook's code has selected, and return it."""
-        self.selection = Selection.from_environment()
+        self.selection = Selection.from_environment()  # noqa: TID251 - an entrance
         return self.selection
 
     def attach(self, shell: InteractiveShell) -> None:

@@ -81,7 +81,7 @@ class CellRun:
         is_in_history = content.get("store_history") is not False
         return cls(
             source=upgrade_imports(source or ""),
-            selection=Selection.from_environment(),
+            selection=Selection.from_environment(),  # noqa: TID251 - an entrance
             id=cell_id,
             metadata=metadata,
             is_in_history=is_in_history,
@@ -197,7 +197,7 @@ class Pipeline:
 
     def _call(self, method: Callable[[CellRun], None], cell: CellRun) -> None:
         try:
-            cell.selection = Selection.from_environment()
+            cell.selection = Selection.from_environment()  # noqa: TID251 - an entrance
             self._paths = cell.selection.paths
             method(cell)
         except (Exception, KeyboardInterrupt):  # noqa: BLE001 - the other stages must still run

@@ -59,7 +59,7 @@ def as_typed(
     `files` are written, and the paths in `absent` are removed, for the duration of the block. In
     the student's own directory that would overwrite their work, so there the block runs in a copy.
     """
-    lab = LabPaths.from_environment()
+    lab = LabPaths.from_environment()  # noqa: TID251 - an entrance
     changes: dict[str, bytes | None] = dict.fromkeys(stamps(Path.cwd(), absent))
     for name, content in (files or {}).items():
         data = portable_data(os.fsencode(content))
@@ -260,7 +260,7 @@ def command(
     module = ["labkit.cli", program]
     if program == "helm":
         module = ["labkit.client.ownership.helm"]
-        start_lessons_cluster([program, *args], Selection.from_environment())
+        start_lessons_cluster([program, *args], Selection.from_environment())  # noqa: TID251 - an entrance
     output = tempfile.TemporaryFile()  # noqa: SIM115 - it lasts as long as the process
     with tempfile.TemporaryFile() as piped:
         piped.write(portable_data(stdin))

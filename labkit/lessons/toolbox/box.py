@@ -111,7 +111,7 @@ class Box:
     def _client(self) -> LabClient:
         """A client of the box's lab, for the owner and the cell that use the box now."""
         paths = self._first_client.selection.paths
-        return self._first_client.with_selection(replace(Selection.from_environment(), paths=paths))
+        return self._first_client.with_selection(replace(Selection.from_environment(), paths=paths))  # noqa: TID251 - an entrance
 
     def unshare(self, *kinds: str) -> None:
         """Leave the namespaces of these kinds for new ones (unshare(2)).
@@ -374,6 +374,6 @@ def connect() -> LabClient:
     """Return a client of the lab API, starting the daemon if it is not running."""
     from labkit.client import LabClient, ensure_daemon
 
-    selection = Selection.from_environment()
+    selection = Selection.from_environment()  # noqa: TID251 - an entrance
     ensure_daemon(selection.paths)
     return LabClient(selection)

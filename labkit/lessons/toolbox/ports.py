@@ -23,7 +23,7 @@ def free_port(name: str, *, preferred: int | None = None) -> int:
     the same port, and another lab does not pick it while the server is being replaced.
     `preferred` is tried first. Raises Conflict when every candidate is in use.
     """
-    paths = LabPaths.from_environment()
+    paths = LabPaths.from_environment()  # noqa: TID251 - an entrance
     candidates = random.Random(f"{paths.home}:{name}").sample(_RANGE, _CANDIDATES)  # noqa: S311
     if preferred is not None:
         candidates.insert(0, preferred)

@@ -12,7 +12,7 @@ from labkit.records.labs.labs import lab_at
 
 def scratch_directory() -> str:
     """Return a directory that lasts as long as the lesson's lab, or without one as this process."""
-    lab = lab_at(LabPaths.from_environment())
+    lab = lab_at(LabPaths.from_environment())  # noqa: TID251 - an entrance
     directory = lab.paths.home / "lesson-scratch" if lab else Path(_temporary_directory().name)
     directory.mkdir(mode=0o700, exist_ok=True)
     return str(directory)

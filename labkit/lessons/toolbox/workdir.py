@@ -16,7 +16,7 @@ def workdir() -> Path:
 
     Starting a part again moves its files to the trash.
     """
-    selection = Selection.from_environment()
+    selection = Selection.from_environment()  # noqa: TID251 - an entrance
     actor = selection.actor
     if actor is None:
         raise InvalidParameter(

@@ -51,7 +51,7 @@ class Attempt(World):
         output: str = "",
         statuses: Sequence[tuple[str, int]] = (),
     ) -> None:
-        self.selection = Selection.from_environment()
+        self.selection = Selection.from_environment()  # noqa: TID251 - an entrance
         """The lab, engine and cluster that the cell has left selected, for the whole check."""
         engine = selected_engine(self.selection)
         docker = BoundedHttpClient(partial(engine.client.dial, _CONNECT_TIMEOUT_S))

@@ -66,9 +66,7 @@ def keeping_file(step: Step, outdated: Sequence[Step]) -> Iterator[None]:
             Path(answer.name).write_bytes(content)
 
 
-def unapplied_files(
-    step: Step, selection: Selection, *, since_s: float = 0
-) -> list[Finding]:
+def unapplied_files(step: Step, selection: Selection, *, since_s: float = 0) -> list[Finding]:
     """Return the differences between the files that a step applies and the objects that run."""
     from labkit.commands.unapplied.files import unapplied_by
 

@@ -18,7 +18,7 @@ from labkit.records.labs.drill_records import read_records
 
 def main() -> None:
     """Print a sentence for each drill of the selected lab whose fault was put back."""
-    selection, _ = inherited.for_lesson(Selection.from_environment(), needs_lab=True)
+    selection, _ = inherited.for_lesson(Selection.from_environment(), needs_lab=True)  # noqa: TID251 - an entrance
     for record in read_records(selection.paths):
         if not (record["carriers"] or "complete_in" in record):
             continue

@@ -64,7 +64,7 @@ def judge_assignment(world: World, topic: str, count: int) -> list[Verdict]:
 def repair_assignment(seed: int, topic: str, count: int) -> None:
     """Run the reference repair of the assigned drill that a seed selects."""
     drill = choose_drill(seed, topic, count, assigned=True)
-    Runner(drill, Path.cwd(), Selection.from_environment()).repair()
+    Runner(drill, Path.cwd(), Selection.from_environment()).repair()  # noqa: TID251 - an entrance
 
 
 def judge_drill(world: World, drill: Drill) -> list[Verdict]:

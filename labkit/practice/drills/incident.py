@@ -84,7 +84,7 @@ def judge_repair(
 
     All editions share an incident's goals, so a stricter edition passes its own test as `also`.
     """
-    selection = Selection.from_environment()
+    selection = Selection.from_environment()  # noqa: TID251 - an entrance
     paths = selection.paths
     drill = _drill_in(world, name, paths)
     if not _has_begun(world, name, paths) and not drill.is_solved(world):
@@ -128,7 +128,7 @@ def describe_loss(world: World, drill: Drill) -> str:
 
 def judge_evidence(world: World, name: str) -> Verdict:
     """Return whether the student has recorded the value that their variant asks for."""
-    paths = LabPaths.from_environment()
+    paths = LabPaths.from_environment()  # noqa: TID251 - an entrance
     drill = _drill_in(world, name, paths)
     evidence, given = evidence_of(drill), str(world.answer(evidence_key(drill)))
     verdict = expect(
@@ -145,7 +145,7 @@ def hints(name: str, *, for_evidence: bool = False) -> Callable[[World], Sequenc
     """Return the `hint` of a check: a function that gives those of the student's variant."""
 
     def hints_of_variant(world: World) -> Sequence[str]:
-        paths = LabPaths.from_environment()
+        paths = LabPaths.from_environment()  # noqa: TID251 - an entrance
         drill = _offer_in(world, name, paths).drill(world.seed, _recorded_in(world, name, paths))
         return hint_texts(name, drill, for_evidence=for_evidence)
 

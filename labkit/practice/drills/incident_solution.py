@@ -27,7 +27,7 @@ _SETTLE_S = 60.0
 
 def find_evidence(name: str, seed: int) -> str:
     """Run and print the diagnosis of a seed's variant. Return the evidence in its output."""
-    selection = Selection.from_environment()
+    selection = Selection.from_environment()  # noqa: TID251 - an entrance
     if not is_lab_selected(selection):
         return ""
     drill = own_drill(name, seed, selection.paths)
@@ -47,7 +47,7 @@ def find_evidence(name: str, seed: int) -> str:
 
 def repair(name: str, seed: int) -> None:
     """Run and print the repair of a seed's variant, and wait for its effect."""
-    selection = Selection.from_environment()
+    selection = Selection.from_environment()  # noqa: TID251 - an entrance
     if not is_lab_selected(selection):
         return
     drill = own_drill(name, seed, selection.paths)

@@ -24,7 +24,7 @@ _OUTPUT_LINES = 8
 
 def prove(name: str, seed: int, cell_s: float) -> None:
     """Build, judge and repair a seed's variant. Record what is wrong, or "", as PROBLEM."""
-    selection = Selection.from_environment()  # the sandbox's cell calls this
+    selection = Selection.from_environment()  # the sandbox's cell calls this  # noqa: TID251 - an entrance
     try:
         drill = own_drill(name, seed, selection.paths)
         with closing(Runner(drill, Path.cwd(), selection)) as runner:

@@ -68,7 +68,7 @@ cell_s = 120
 
 def build_task(seed: int, kinds: Sequence[str]) -> Runner:
     """In the grader's sandbox, build a student's variant in the working directory."""
-    runner = Runner(variant(seed, kinds, Path.cwd()), Path.cwd(), Selection.from_environment())
+    runner = Runner(variant(seed, kinds, Path.cwd()), Path.cwd(), Selection.from_environment())  # noqa: TID251 - an entrance
     runner.ensure_unused()
     runner.build()
     return runner
@@ -87,7 +87,7 @@ def judge_task(world: World, kinds: Sequence[str]) -> list[Verdict]:
         raise world.not_gradable(f"cannot grade {_KUSTOMIZE}: {_UNFIT[_KUSTOMIZE]}")
     with tempfile.TemporaryDirectory() as parent:
         drill = variant(world.seed, kinds, Path(parent))
-        with closing(Runner(drill, Path(parent), Selection.from_environment(), world)) as runner:
+        with closing(Runner(drill, Path(parent), Selection.from_environment(), world)) as runner:  # noqa: TID251 - an entrance
             for name in drill.scene.files:
                 path = runner.directory / name
                 path.parent.mkdir(parents=True, exist_ok=True)

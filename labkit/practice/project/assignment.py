@@ -76,7 +76,10 @@ def examine(number: int) -> None:
             print(entry)
     else:
         findings = check_behaviour(
-            Selection.from_environment(), MILESTONES[number - 1], Path("project"), print
+            Selection.from_environment(),  # noqa: TID251 - an entrance
+            MILESTONES[number - 1],
+            Path("project"),
+            print,
         )
         findings.record()
         if findings.undecided:

@@ -76,7 +76,7 @@ class Runner:
         """The lab in which the project runs, which is never the learner's."""
         if not is_lab_disposable():
             raise CannotJudge("a project runs only in a disposable lab")
-        return LabPaths.from_environment()
+        return LabPaths.from_environment()  # noqa: TID251 - the lab of the sandbox that runs this
 
     @cached_property
     def world(self) -> World:
@@ -105,7 +105,7 @@ class Runner:
 
     def render(self, line: str, *, program: str = "") -> str:
         """Run a command that only prints what the project's files describe."""
-        return stdout_of(self._execute(LabPaths.from_environment(), line, "", program, COMMAND_S))
+        return stdout_of(self._execute(LabPaths.from_environment(), line, "", program, COMMAND_S))  # noqa: TID251 - the lab of the sandbox that runs this
 
     def set_up(self, line: str, stdin: str = "") -> str:
         """Run a command that does not depend on the project, so its failure is the lab's."""

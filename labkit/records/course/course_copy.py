@@ -33,7 +33,7 @@ _GITATTRIBUTES = """\
 
 def learner_lab() -> LabPaths:
     """Return the lab with what belongs to the person, whichever lesson's lab a command works on."""
-    return LabPaths.from_environment().own
+    return LabPaths.from_environment().own  # noqa: TID251 - it is the same for all lessons
 
 
 def copy_around(path: Path) -> Path | None:

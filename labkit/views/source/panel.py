@@ -6,7 +6,6 @@ from collections.abc import Iterable
 
 from labkit.base.errors import NotFound
 from labkit.base.types import JsonDict
-from labkit.client.selection import Selection
 from labkit.records.help_policy import Help, HelpPolicy
 from labkit.views.source.listing import as_html, read_listing, upstream_text
 from labkit.views.source.steps import STEPS, spoiler_warning

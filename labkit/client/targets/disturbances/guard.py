@@ -20,9 +20,7 @@ from labkit.client.targets.views import load_source
 
 
 @contextmanager
-def guarded(
-    journal: DisturbanceJournal, *arguments: str, selection: Selection
-) -> Iterator[None]:
+def guarded(journal: DisturbanceJournal, *arguments: str, selection: Selection) -> Iterator[None]:
     """Run the guard, with the arguments of `_main`, while the block lasts."""
     process = subprocess.Popen(
         [sys.executable, "-P", "-m", __name__, *arguments],
@@ -44,7 +42,7 @@ def guarded(
 
 
 def _main(operand: str, service: str, namespace: str, sender: str, load_path: str) -> None:
-    selection = Selection.from_environment()
+    selection = Selection.from_environment()  # noqa: TID251 - an entrance
     source = load_source(operand, lambda: LabClient(selection), selection=selection).client
     workload = open_workload(source, service, namespace, sender)
     sys.stdin.read()

@@ -241,9 +241,7 @@ def proxy_arguments(address: str, selection: Selection) -> dict[str, str]:
     return build_args
 
 
-def add_proxy_variables(
-    config: dict[str, Any], address: str, selection: Selection
-) -> None:
+def add_proxy_variables(config: dict[str, Any], address: str, selection: Selection) -> None:
     """Add the variables from `proxies` to a container's configuration, unless it sets them."""
     own_names = {entry.partition("=")[0] for entry in config.get("Env") or ()}
     for name, value in proxy_arguments(address, selection).items():

@@ -32,7 +32,7 @@ class RegistrySettings:
 
 
 def _etc_dir() -> Path:
-    return LabPaths.from_environment().own.home / "etc"
+    return LabPaths.from_environment().own.home / "etc"  # noqa: TID251 - the settings of the daemon that runs this
 
 
 def certificate_dirs() -> tuple[Path, ...]:

@@ -102,7 +102,7 @@ class DebianPackage:
 
 def catalog_directory() -> Path:
     """Return the directory that caches downloaded packages and bundled images."""
-    paths = LabPaths.from_environment()
+    paths = LabPaths.from_environment()  # noqa: TID251 - the cache of the lab that runs this
     # User-Mode Linux can neither lock the machine's files nor set their owners.
     return (paths if HOST_SOCKET_ENV in ENVIRONMENT else paths.own).home / "catalog"
 

@@ -19,7 +19,7 @@ from labkit.base.dockerapi.labels import STAND_IN_LABEL
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError, NotFound
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
-from labkit.base.variables import ENVIRONMENT, replace_environment
+from labkit.base.variables import ENVIRONMENT, replace_environment  # noqa: TID251 - nbclient passes it on to kernels
 from labkit.client import Client, LabClient, ensure_daemon
 from labkit.client.disposable_lab import (
     DisposableLab,

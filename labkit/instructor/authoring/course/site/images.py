@@ -61,6 +61,6 @@ def _fetch(selection: Selection, names: Sequence[str]) -> None:
 
 if __name__ == "__main__":
     try:
-        _fetch(Selection.from_environment(), sys.argv[1:])
+        _fetch(Selection.from_environment(), sys.argv[1:])  # noqa: TID251 - an entrance
     except LabkitError as error:
         sys.exit("; ".join(filter(None, [error.message, error.hint])))
