@@ -194,7 +194,7 @@ def _trash_directories(own: LabPaths) -> list[TrashDirectory]:
     return [
         LabTrash(own),
         FileTrash(None, own),
-        *map(FileTrash, sorted(copies)),
+        *(FileTrash(copy, own) for copy in sorted(copies)),
         *(TrashDirectory(path, remove_tree) for path in volumes),
     ]
 

@@ -107,7 +107,7 @@ def wait_for_tasks(client: LabClient, word: str) -> JsonDict | None:
 
 
 def _services(client: LabClient) -> list[JsonDict]:
-    return list_on_manager(Client(client.selection), "/services", {"status": True})
+    return list_on_manager(Client(client.selection, None), "/services", {"status": True})
 
 
 def _service(services: list[JsonDict], word: str) -> JsonDict | None:
