@@ -89,6 +89,8 @@ def unscheduled(cluster: Cluster, pod: Json) -> Iterator[Finding]:
         facts.append("a hostPort allows one such Pod on each node")
     text = "; ".join([f"Pod {name} is Pending, and the scheduler says {quoted(message)}", *facts])
     command = f"{describe}; kubectl describe nodes" if facts else describe
+    if "unbound immediate PersistentVolumeClaims" in message:
+        command = f"{kubectl(pod)} describe pvc"
     yield subject.fault(KubeKind.UNSCHEDULED, text, command)
 
 

@@ -157,7 +157,8 @@ def hint_after_describe(call: Call, kind: Kind, obj: Json, text: str) -> bool:
         is_suspect = obj["kind"] in ("Service", "Ingress") or has_warning
     if not (is_suspect and call.surface.is_read):
         return False
-    return _print_hint(call, _advice(call.client, kind.full, obj, _is_telling))
+    typed = f"describe {obj['kind'].lower()} {obj['metadata']['name']}"
+    return _print_hint(call, _advice(call.client, kind.full, obj, _is_telling, typed))
 
 
 def hint_on_deletion(call: Call, resource: str, obj: Json) -> bool:
@@ -172,7 +173,8 @@ def advice_on_pod(client: KubeClient, pod: Json, *, has_read_log: bool) -> str |
     def is_selected(finding: Finding) -> bool:
         return _is_telling(finding) and not (has_read_log and finding.kind is KubeKind.EXITED)
 
-    return _advice(client, "pods", pod, is_selected) if _is_suspect(pod) else None
+    typed = f"logs {pod['metadata']['name']}" if has_read_log else ""
+    return _advice(client, "pods", pod, is_selected, typed) if _is_suspect(pod) else None
 
 
 def _is_suspect(pod: Json) -> bool:
@@ -187,16 +189,22 @@ def _is_telling(finding: Finding) -> bool:
 
 
 def _advice(
-    client: KubeClient, resource: str, obj: Json, is_selected: Callable[[Finding], bool]
+    client: KubeClient,
+    resource: str,
+    obj: Json,
+    is_selected: Callable[[Finding], bool],
+    typed: str = "",
 ) -> str | None:
-    """Return the first of the selected findings on an object, with the command that shows it."""
+    """Return an object's first selected finding, after its command unless that was just `typed`."""
     from labkit.commands.explain.kube_named import object_findings
 
     findings = object_findings(client, resource, obj, is_selected)
     if not findings:
         return None
-    command = findings[0].evidence.command.partition(";")[0]
-    return _in_namespace(f"`{command}`: {findings[0].text}", client, obj["metadata"])
+    text, command = findings[0].text, findings[0].evidence.command.rpartition("; ")[2]
+    if not (typed and command.endswith(typed)):
+        text = f"`{command}`: {text}"
+    return _in_namespace(text, client, obj["metadata"])
 
 
 def _in_namespace(text: str, client: KubeClient, metadata: Json) -> str:

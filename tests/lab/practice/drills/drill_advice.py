@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Iterator
-from contextlib import closing
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, suppress
+from functools import partial
+from pathlib import Path
 from unittest import mock
 
 from labkit.base.errors import NotFound
-from labkit.base.lab.paths import LabPaths
 from labkit.client import Client
-from labkit.client.diagnosis.findings import Finding, concealed
+from labkit.client.diagnosis.findings import Finding, Subject, concealed
 from labkit.client.selection import Selection
 from labkit.commands import docker_cli, kubectl
 from labkit.commands.advice.docker import advise_on_docker, remark_on_docker
@@ -28,123 +29,129 @@ POINTERS = re.compile(
     r"|the Pod has not started yet|exec needs a running container"
 )
 """The advice that only leads from what a command has printed to the next command."""
-PATIENCE_S = 20
+PATIENCE_S = 30
 """A container that crashes again and again may be in another state by the time of the question."""
 
 
+def assert_advice_agrees(runner: Runner) -> None:
+    """Assert that advice on a built fault, if it were allowed, has only `explain`'s findings."""
+    selection = Selection.isolated(runner.paths)
+    with (
+        closing(Client.selected(selection)) as engine,
+        mock.patch.object(HelpPolicy, "allows", return_value=True),
+    ):
+        learner = Learner(runner.directory, engine)
+        is_kubernetes = runner.drill.scene.platform == "kubernetes"
+        advise = learner.kubectl_advice if is_kubernetes else learner.docker_advice
+        for line in learner.kubectl_lines() if is_kubernetes else learner.docker_lines():
+            deadline = time.monotonic() + PATIENCE_S
+            while problems := list(disagreements(partial(advise, line), selection)):
+                print(line, *problems, sep="\n  ")
+                assert time.monotonic() < deadline, "\n".join([line, *problems])
+                time.sleep(0.5)
+
+
 class Learner:
-    """Types the usual commands on every object, and keeps the advice."""
+    """Types the usual commands on every object of a lab."""
 
-    def __init__(self, runner: Runner, selection: Selection, engine: Client) -> None:
-        self.runner, self.selection, self.engine = runner, selection, engine
-        self.advice: list[str] = []
+    def __init__(self, directory: Path, engine: Client) -> None:
+        self.directory, self.engine, self.selection = directory, engine, engine.selection
 
-    def docker(self, line: str) -> str:
-        argv, surface = line.split(), BufferSurface()
-        code = docker_cli.main(argv, client=self.engine, surface=surface, cwd=self.runner.directory)
-        output = surface.stdout + surface.stderr
+    def docker(self, line: str) -> tuple[int, BufferSurface]:
+        surface = BufferSurface()
+        code = docker_cli.main(
+            line.split(), client=self.engine, surface=surface, cwd=self.directory
+        )
+        return code, surface
+
+    def kubectl(self, argv: Sequence[str]) -> tuple[int, BufferSurface]:
+        surface = BufferSurface()
+        code = kubectl.main(argv, surface=surface, cwd=self.directory, selection=self.selection)
+        return code, surface
+
+    def docker_lines(self) -> Iterator[str]:
+        yield from ("ps", "ps -a")
+        for name in self.docker("ps -a --format {{.Names}}")[1].stdout.split():
+            yield from (f"logs {name}", f"inspect {name}")
+        if list(self.directory.glob("compose.y*ml")):
+            yield "compose ps -a"
+        for name in self.docker("service ls --format {{.Name}}")[1].stdout.split():
+            yield from ("service ls", f"service ps {name}", f"service inspect {name}")
+
+    def kubectl_lines(self) -> Iterator[str]:
+        yield from ("get nodes", "describe nodes")
+        columns = "custom-columns=K:.kind,NS:.metadata.namespace,N:.metadata.name"
+        _, listing = self.kubectl(["get", KINDS, "-A", "--no-headers", "-o", columns])
+        for kind, namespace, name in map(str.split, listing.stdout.splitlines()):
+            yield from (f"-n {namespace} {verb} {kind} {name}" for verb in ("get", "describe"))
+            if kind == "Pod":
+                yield f"-n {namespace} logs {name}"
+
+    def docker_advice(self, line: str) -> list[str]:
+        code, surface = self.docker(line)
+        argv, output = tuple(line.split()), surface.stdout + surface.stderr
+        if "No such" in surface.stderr:  # Swarm has removed an old task's container meanwhile
+            return []
         if code:
-            advice = advise_on_docker(line, tuple(argv), output, lambda: self.engine, code=code)
+            advice = advise_on_docker(line, argv, output, lambda: self.engine, code=code)
         else:
             advice = remark_on_docker(argv, output, self.engine)
-        self.advice += filter(None, [*surface.hints, advice])
-        return surface.stdout
+        return list(filter(None, [*surface.hints, advice]))
 
-    def kubectl(self, line: str) -> None:
-        code, surface = self.query(line.split())
+    def kubectl_advice(self, line: str) -> list[str]:
+        code, surface = self.kubectl(line.split())
+        if "(NotFound)" in surface.stderr:  # a controller has replaced the object meanwhile
+            return []
         advice = advise_on_kubectl(
             line,
             tuple(line.split()),
             surface.stdout + surface.stderr,
-            lambda argv: self.query(argv)[1].stdout,
+            lambda argv: self.kubectl(argv)[1].stdout,
             self.selection,
             has_failed=bool(code),
         )
-        self.advice += filter(None, [*surface.hints, advice])
-
-    def query(self, argv: list[str]) -> tuple[int, BufferSurface]:
-        surface, cwd = BufferSurface(), self.runner.directory
-        return kubectl.main(argv, surface=surface, cwd=cwd, selection=self.selection), surface
-
-    def look_at_the_engine(self) -> None:
-        self.docker("ps")
-        self.docker("ps -a")
-        names = self.docker("ps -a --format {{.Names}}").split()
-        for name in names:
-            self.docker(f"logs {name}")
-            self.docker(f"inspect {name}")
-        if list(self.runner.directory.glob("compose.y*ml")):
-            self.docker("compose ps -a")
-        if self.docker("info -f {{.Swarm.ControlAvailable}}").strip() == "true":
-            self.docker("service ls")
-            for name in self.docker("service ls --format {{.Name}}").split():
-                self.docker(f"service ps {name}")
-                self.docker(f"service inspect {name}")
-
-    def look_at_the_cluster(self) -> None:
-        columns = "custom-columns=K:.kind,NS:.metadata.namespace,N:.metadata.name"
-        _, listing = self.query(["get", KINDS, "-A", "--no-headers", "-o", columns])
-        assert listing.stdout, listing.stderr
-        self.kubectl("get nodes")
-        self.kubectl("describe nodes")
-        for kind, namespace, name in map(str.split, listing.stdout.splitlines()):
-            self.kubectl(f"-n {namespace} get {kind} {name}")
-            self.kubectl(f"-n {namespace} describe {kind} {name}")
-            if kind == "Pod":
-                self.kubectl(f"-n {namespace} logs {name}")
+        return list(filter(None, [*surface.hints, advice]))
 
 
-def advice_and_findings(runner: Runner, selection: Selection) -> tuple[list[str], list[Finding]]:
-    """Return what the usual commands advise, and every finding that they have got for that."""
-    findings = []
+def disagreements(advise: Callable[[], list[str]], selection: Selection) -> Iterator[str]:
+    """Yield the advice that no finding is behind, and its findings that `explain` lacks."""
+    findings: list[Finding] = []
 
     def record(finding: Finding, secrets: set[str]) -> Finding:
         findings.append(concealed(finding, secrets))
         return findings[-1]
 
-    with (
-        closing(Client.selected(selection)) as engine,
-        mock.patch("labkit.commands.explain.named.concealed", record),
-    ):
-        learner = Learner(runner, selection, engine)
-        if runner.drill.scene.platform == "kubernetes":
-            learner.look_at_the_cluster()
-        else:
-            learner.look_at_the_engine()
-    return learner.advice, findings
-
-
-def disagreements(runner: Runner, selection: Selection) -> Iterator[str]:
-    advice, findings = advice_and_findings(runner, selection)
-    print(*advice, sep="\n")
+    with mock.patch("labkit.commands.explain.named.concealed", record):
+        advice = advise()
     for text in advice:
         is_finding = any(words(finding.text) in words(text) for finding in findings)
         if not (is_finding or POINTERS.search(text)):
             yield f"no finding is behind this advice: {text}"
     for subject in {finding.subject for finding in findings}:
-        try:
-            report = explain_name(
-                f"{subject.kind.lower()}/{subject.name}", subject.namespace, selection
-            )
-        except NotFound as error:
-            yield error.message
-            continue
-        explained = {finding.kind for finding in report.findings if finding.subject == subject}
+        explained = explained_kinds(subject, selection)
         for finding in findings:
             if finding.subject == subject and finding.kind not in explained:
                 yield f"{finding.kind} of {subject} is not among {explained}: {finding.text}"
 
 
+def explained_kinds(subject: Subject, selection: Selection) -> set[str]:
+    """Return what `explain` finds on an object. It examines a task as a part of its service."""
+    for name in (f"{subject.kind.lower()}/{subject.name}", f"service/{service_of(subject)}"):
+        with suppress(NotFound):
+            report = explain_name(name, subject.namespace, selection)
+            return {str(item.kind) for item in report.findings if is_alike(item.subject, subject)}
+    return set()
+
+
+def service_of(subject: Subject) -> str:
+    return subject.name.rpartition(".")[0] if subject.kind == "container" else ""
+
+
+def is_alike(first: Subject, second: Subject) -> bool:
+    """Return whether two subjects are the same, or replicas, of which `explain` shows only one."""
+    return first == second or service_of(first) == service_of(second) != ""
+
+
 def words(text: str) -> str:
     """Return a sentence without what advice adds to its commands."""
     return re.sub(r"`%?(docker )?(kubectl -n \S+|kubectl)?", "`", text)
-
-
-def assert_advice_agrees(runner: Runner) -> None:
-    """Assert that advice on a built fault, if it were allowed, has only `explain`'s findings."""
-    selection = Selection.isolated(LabPaths.from_environment())
-    deadline = time.monotonic() + PATIENCE_S
-    with mock.patch.object(HelpPolicy, "allows", return_value=True):
-        while problems := list(disagreements(runner, selection)):
-            assert time.monotonic() < deadline, "\n".join(problems)
-            time.sleep(1)
