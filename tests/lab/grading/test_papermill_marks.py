@@ -11,6 +11,7 @@ import pytest
 from labkit.lessons.checks.report import MIME_TYPE
 
 from . import tiny
+from .test_rehearsal import CHECK
 
 pytestmark = pytest.mark.usefixtures("factory")
 
@@ -59,7 +60,7 @@ def test_an_untidy_notebook_gets_the_mark_of_its_best_check(tmp_path):
         "1 / 0",
         "record('words', open('pets').read().split()[:1])\nreconcile = print",
         "print(type(get_ipython()).__name__, seed)",
-        "from labkit.grading.handin.instant import check\ncheck()",
+        CHECK,
         "record('sum', 0)",
     ]
     process, notebook = papermill(

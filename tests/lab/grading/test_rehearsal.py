@@ -24,7 +24,10 @@ from . import tiny
 
 pytestmark = pytest.mark.namespaces
 
-CHECK = "from labkit.grading.handin.instant import check\ncheck()"
+CHECK = """\
+from labkit.client.selection import Selection
+from labkit.grading.handin.instant import check
+check(selection=Selection.from_environment())"""
 
 
 def test_undoing_the_work_after_a_check_in_the_same_cell_keeps_the_mark(grade: Any) -> None:
