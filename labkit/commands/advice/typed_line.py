@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from itertools import takewhile
 from pathlib import Path
 
-from labkit.client.diagnosis.patterns import closest as closest
+from labkit.client.diagnosis.patterns import closest
 from labkit.commands.grammar.flags import Flag, FlagError, FlagHelp, Flags, parse_flags
 from labkit.commands.grammar.tree import Command, Tree
 

@@ -7,7 +7,12 @@ import re
 from collections.abc import Iterator
 from shlex import join
 
-from labkit.client.diagnosis.docker_facts import COMPOSE_SERVICE, Container, docker_command
+from labkit.client.diagnosis.docker_facts import (
+    COMPOSE_SERVICE,
+    SWARM_SERVICE,
+    Container,
+    docker_command,
+)
 from labkit.client.diagnosis.docker_finding_kinds import DockerKind
 from labkit.client.diagnosis.docker_messages import advise
 from labkit.client.diagnosis.endings import Ending, describe_code, ending_of, endings, just_ended
@@ -41,12 +46,7 @@ def exit_findings(seen: Observation, *, is_explained: bool) -> Iterator[Finding]
     elif seen.start_error:
         yield _failed_start(seen, is_explained=is_explained)
     elif container.state not in ("exited", "restarting"):
-        needs = [
-            f"{other.name} ({state})" for other, state in dependencies(seen.context, container)
-        ]
-        waits = f"; it depends on {listed(needs)}" if needs else ""
-        text = f"{seen.name} {container.condition}{waits}"
-        yield seen.subject.doubt(DockerKind.NOT_STARTED, text, f"{container.docker} ps -a")
+        yield from _not_started(seen)
     elif finding := signal_finding(ending_of(container.details, seen.engine), container.docker):
         yield finding.with_evidence(text=finding.text + _restarts(container))
         if finding.kind is DockerKind.OUT_OF_MEMORY:
@@ -90,6 +90,16 @@ def recent_endings(
 
 def _restarts(container: Container) -> str:
     return ". Its restart policy starts it again" if container.state == "restarting" else ""
+
+
+def _not_started(seen: Observation) -> Iterator[Finding]:
+    container = seen.container
+    if container.label(SWARM_SERVICE):  # Swarm creates it before the task's turn has come
+        return
+    needs = [f"{other.name} ({state})" for other, state in dependencies(seen.context, container)]
+    waits = f"; it depends on {listed(needs)}" if needs else ""
+    text = f"{seen.name} {container.condition}{waits}"
+    yield seen.subject.doubt(DockerKind.NOT_STARTED, text, f"{container.docker} ps -a")
 
 
 def _logged_cause(seen: Observation) -> str:

@@ -194,18 +194,25 @@ def _has_failed_itself(task: Json) -> bool:
     return "non-zero exit" in error and "unhealthy" not in error
 
 
+def _was_stopped_as_unhealthy(context: Context, task: Json, container: Container) -> bool:
+    if "unhealthy" in task["Status"].get("Err", ""):
+        return True
+    # A server that exits with 0 on SIGTERM leaves a task that is complete, without an error.
+    is_failing = (container.details["State"].get("Health") or {}).get("FailingStreak")
+    return bool(state_of(task) == "complete" and is_failing and context.was_stopped(container))
+
+
 def _task_cause(context: Context, task: Json) -> str | None:
-    error = task["Status"].get("Err", "")
-    if state_of(task) == "complete":
-        return "its command ends without an error, but a service needs one that keeps running; for work that ends, use `--mode replicated-job`"
-    if "unhealthy" in error:
-        container = _container_of(context.facts.engines, task)
-        if container is None:
-            return "Swarm stopped it because its health check failed"
+    error, container = task["Status"].get("Err", ""), _container_of(context.facts.engines, task)
+    if container and _was_stopped_as_unhealthy(context, task, container):
         may_quote = Observation(context, container).may_quote
         return (
             f"Swarm stopped it because {describe_check(container.details, with_output=may_quote)}"
         )
+    if "unhealthy" in error:
+        return "Swarm stopped it because its health check failed"
+    if state_of(task) == "complete":
+        return "its command ends without an error, but a service needs one that keeps running; for work that ends, use `--mode replicated-job`"
     if _has_failed_itself(task):
         return None
     return first_match(_TASK_ERRORS, error) or explain_failure(Process((), error))
