@@ -216,7 +216,11 @@ class NotebookKernel:
             return
         error = surface.said
         advice = split_folder(self.words, os.getcwd()) or advisor(error)
-        advice = advice or surface.deferred_hint or advise_unasked(error, self._names)
+        advice = (
+            advice
+            or surface.deferred_hint
+            or advise_unasked(error, self._names, self.selection.help)
+        )
         if advice:
             surface.hint(advice)
 
