@@ -25,6 +25,8 @@ from collections.abc import Iterator
 from ipaddress import IPv4Address
 from pathlib import Path
 
+from labkit.client.selection import Selection
+
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT))
 # ruff: noqa: E402
@@ -105,8 +107,11 @@ def two_containers(**options: str) -> Iterator[tuple[list[int], list[dict[str, s
         try:
             up = [*command, "swarm", "up", "--managers", "1", "--workers", "1"]
             subprocess.run(up, check=True, stdout=subprocess.DEVNULL)
-            nodes = [node for node in LabClient().json("GET", "/v1/nodes") if node["address"]][-2:]
-            engines = [Client(f"unix://{node['docker_socket']}") for node in nodes]
+            selection = Selection.from_environment()
+            nodes = [
+                node for node in LabClient(selection).json("GET", "/v1/nodes") if node["address"]
+            ][-2:]
+            engines = [Client(selection, f"unix://{node['docker_socket']}") for node in nodes]
             body = {"Name": "bench", "Driver": "overlay", "Attachable": True, "Options": options}
             engines[0].json("POST", "/networks/create", body)
             pids, address = [], ""

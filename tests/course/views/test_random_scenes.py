@@ -53,7 +53,7 @@ def chance():
 
 def docker(line, *more, stdin=""):
     surface = BufferSurface(stdin=io.BytesIO(stdin.encode()))
-    with closing(Client(Selection.from_environment())) as client:
+    with closing(Client(Selection.from_environment(), None)) as client:
         code = docker_cli.main([*line.split(), *more], client=client, surface=surface, cwd=Path())
     assert code == 0, surface.stderr
     return surface.stdout.strip()

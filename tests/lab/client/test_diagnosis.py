@@ -97,7 +97,7 @@ def test_a_compose_service_without_a_container_is_found_in_its_file(lab: Lab) ->
     ],
 )
 def test_advice_comes_from_the_state(command: str, output: str, advice: str | None) -> None:
-    client, line = Client(Selection.from_environment()), f"exec client {command}"
+    client, line = Client(Selection.from_environment(), None), f"exec client {command}"
     text = advise_on_docker(line, tuple(line.split()), output, lambda: client)
     client.close()
     assert advice in str(text) if advice else text is None

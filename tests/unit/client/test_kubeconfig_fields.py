@@ -168,7 +168,7 @@ def connect(tmp_path, monkeypatch):
         path = tmp_path / "config"
         path.write_text(json.dumps(config))
         context = read_context(
-            LabPaths(tmp_path, tmp_path), config=str(path), overrides=parts["flag"]
+            Selection(LabPaths(tmp_path, tmp_path)), config=str(path), overrides=parts["flag"]
         )
         return stack.enter_context(
             contextlib.closing(KubeClient(context, selection=Selection.from_environment()))

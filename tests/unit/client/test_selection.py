@@ -91,7 +91,7 @@ def test_an_isolated_selection_inherits_nothing(shell, lesson, short_tmp, monkey
         variables = Selection.isolated(paths).environment(base)
         assert not any(word in str(variables) for word in ("engine.test", "work.yaml", "hunter2"))
         child = Selection.from_environment(variables)
-        assert child.outside_lesson() == Selection(paths)
+        assert child.outside_lesson() == Selection.isolated(paths)
         assert (child.endpoint(), variables["EDITOR"]) == (None, "vi")
 
 

@@ -165,7 +165,7 @@ def kube_client(tmp_path, cluster, user):
         "users": [{"name": "u", "user": user}],
     }
     (tmp_path / "config").write_text(json.dumps(config))
-    context = read_context(LabPaths(tmp_path, tmp_path), config=str(tmp_path / "config"))
+    context = read_context(Selection(LabPaths(tmp_path, tmp_path)), config=str(tmp_path / "config"))
     return contextlib.closing(KubeClient(context, selection=Selection.from_environment()))
 
 

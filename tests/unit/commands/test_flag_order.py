@@ -63,7 +63,7 @@ def parse(monkeypatch, tmp_path):
     programs = {
         "docker": functools.partial(docker_cli.main, client=Mock()),
         "compose": functools.partial(compose.main, client=Mock()),
-        "kubectl": functools.partial(kubectl.main, paths=None),
+        "kubectl": functools.partial(kubectl.main, selection=None),
     }
 
     def parse(program, args):

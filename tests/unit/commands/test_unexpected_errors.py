@@ -12,7 +12,7 @@ from labkit.jupyter.magics.line import NotebookKernel
 from labkit.jupyter.magics.session import KernelSession
 
 
-def crash(*_):
+def crash(*_, **__):
     try:
         raise KeyError("s3cret")
     except KeyError as error:

@@ -9,8 +9,7 @@ from typing import Any
 import pytest
 
 from labkit.client import LabClient
-from labkit.client.actor import OWNER_VARIABLE
-from labkit.client.ownership.history import RUN_VARIABLE
+from labkit.client.actor import OWNER_VARIABLE, RUN_VARIABLE
 from labkit.client.selection import Selection
 from labkit.records.course.action_marks import action_lines, matches
 from labkit.records.exam_journal import STEP_VARIABLE

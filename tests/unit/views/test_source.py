@@ -116,10 +116,13 @@ def test_a_stage_is_given_away_only_once_passed_or_on_request():
     assert code not in source("commit")
     assert code in source("commit", "--spoil")
     record("scores:build-raft", {"commits": 1.5, "commit_rule": 0}, exercise=MARKS)
-    assert "stage 8 of" in panel_listings(["commit"])["commit"]["warning"]
+    assert (
+        "stage 8 of"
+        in panel_listings(["commit"], Selection.from_environment().help)["commit"]["warning"]
+    )
     record("scores:build-raft", {"commits": 1.5, "commit_rule": 1}, exercise=MARKS)
     assert code in source("commit")
-    assert panel_listings(["commit"])["commit"]["warning"] == ""
+    assert panel_listings(["commit"], Selection.from_environment().help)["commit"]["warning"] == ""
 
 
 @pytest.mark.parametrize("build", BUILD_STAGES)
@@ -131,7 +134,7 @@ def test_the_stages_are_those_of_the_builds(build):
 
 def test_nothing_is_shown_during_an_exam():
     pause_advice(LabPaths.from_environment(), int(time.time()) + 600)
-    assert panel_listings(["surge"]) == {}
+    assert panel_listings(["surge"], Selection.from_environment().help) == {}
     with pytest.raises(Conflict, match="exam"):
         source("surge", "--spoil")
 

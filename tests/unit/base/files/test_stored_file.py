@@ -91,13 +91,12 @@ def test_concurrent_logins_are_all_stored(tmp_path, monkeypatch):
 def test_concurrent_changes_reach_a_linked_kubeconfig(tmp_path, lab_paths, monkeypatch):
     link = tmp_path / "config"
     link.symlink_to("in-dotfiles")
-    monkeypatch.setenv("KUBECONFIG", str(link))
     statuses = concurrently(
         lambda name: kubectl.main(
             ["config", "set-context", name],
             surface=BufferSurface(),
             cwd=tmp_path,
-            paths=lab_paths,
+            selection=Selection(lab_paths, cluster={"KUBECONFIG": str(link)}),
             selection=Selection.from_environment(),
         )
     )

@@ -130,7 +130,10 @@ DIAGNOSES = {
     "start": (lambda: docker("start till", "Error: it failed"), "run-4711"),
     "docker logs": (lambda: docker("logs till"), "run-4711"),
     "message": (lambda: docker("exec till id", "Error: Container till is paused"), "unpause"),
-    "health check": (lambda: last_probe(HEALTH, Client(Selection.from_environment())), "4711"),
+    "health check": (
+        lambda: last_probe(HEALTH, Client(Selection.from_environment(), None)),
+        "4711",
+    ),
 }
 TYPING_MISTAKES = {
     "command": (lambda: docker("lgos till", "docker: unknown command: docker lgos"), "logs"),

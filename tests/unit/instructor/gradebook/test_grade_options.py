@@ -2,6 +2,7 @@
 
 import pytest
 
+from labkit.client.selection import Selection
 from labkit.instructor.gradebook.grade_cli import read_options
 
 
@@ -14,5 +15,8 @@ from labkit.instructor.gradebook.grade_cli import read_options
     ],
 )
 def test_a_deadline_includes_the_whole_day_or_minute_that_it_names(given, deadline):
-    options = read_options(["--submissions", "in", "--out", "out", "--due", given, "exercise"])
+    options = read_options(
+        ["--submissions", "in", "--out", "out", "--due", given, "exercise"],
+        Selection.from_environment(),
+    )
     assert options.due == deadline

@@ -117,7 +117,9 @@ def test_missing_papermill_is_reported_with_the_install_command(monkeypatch, cap
 def test_the_seed_option_takes_a_number_or_each(text):
     from labkit.instructor.gradebook.grade_cli import read_options
 
-    options = read_options(["x", "--submissions", "s", "--out", "o", "--seed", text])
+    options = read_options(
+        ["x", "--submissions", "s", "--out", "o", "--seed", text], Selection.from_environment()
+    )
     assert (options.seed, options.seeds_differ) == ((None, True) if text == "each" else (7, False))
 
 

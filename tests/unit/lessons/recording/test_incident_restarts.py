@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.lab.paths import LabPaths
+from labkit.client.actor import RUN_VARIABLE
 from labkit.client.ownership import history, record
 from labkit.client.selection import Selection
 from labkit.lessons.recording.command_line import CommandLine
@@ -56,9 +57,9 @@ class Work:
         if request:
             self._request(step, source, request, target)
         if "--again" in source:
-            os.environ[history.RUN_VARIABLE] = f"{OWNER}/{step}"
+            os.environ[RUN_VARIABLE] = f"{OWNER}/{step}"
             note_restart(RESTART, Selection.from_environment())
-            del os.environ[history.RUN_VARIABLE]
+            del os.environ[RUN_VARIABLE]
         record.add(
             record.OwnershipEntry.event(OWNER, step, "effect", {}),
             paths=LabPaths.from_environment(),
