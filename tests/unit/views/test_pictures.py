@@ -222,9 +222,8 @@ def test_the_timeline_drawing_and_text_hold_every_step() -> None:
 def test_views_are_named_and_unknown_ones_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     event = {"Type": "container", "Action": "start", "timeNano": 1, "Actor": {"ID": "f" * 64}}
     lab = FakeLab({"/v1/views/namespaces": namespaces_example(), "/v1/views/lifecycle": LIFECYCLE})
-    lab.on("GET", "/v1/status", {"docker_socket": "/nowhere/docker.sock"})
     lab.on("GET", "/events", Response(lines=[{**event, "time": 1}]))
-    monkeypatch.setattr("labkit.client.Client", lab.client)
+    monkeypatch.setattr("labkit.client.Client.of_lab", lambda _: lab.client())
     for name in ("namespaces", "lifecycle", "events"):
         svg, text = widgets.render_static(name, lab.lab_client())
         text_of(svg)

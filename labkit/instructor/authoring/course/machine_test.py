@@ -53,7 +53,7 @@ _EXERCISE = "02-running-containers"
 """It needs no range of user IDs and no cgroups, so it can be graded before `labkit setup`."""
 _QUOTED_LINES = 15
 _USERS_VARIABLES = (
-    *("LABKIT_ANSWERS", "LABKIT_CHAPTER_LEFT", "LABKIT_COURSE", "LABKIT_EXAM_STEP"),
+    *("LABKIT_ANSWERS", "LABKIT_COURSE", "LABKIT_EXAM_STEP"),
     *("LABKIT_EXERCISE", "LABKIT_LAB", "LABKIT_IN_CELL", "LABKIT_IN_PROJECT"),
     *("LABKIT_LESSON_ENGINE", "LABKIT_LESSON_LABS", "LABKIT_PUBLISH_ON"),
 )
