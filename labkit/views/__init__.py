@@ -21,6 +21,7 @@ from labkit.views.common.dock import DockedOutput, docked
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
+    from labkit.records.help_policy import HelpPolicy
     from labkit.views.common.jobs import Job
 
 __all__ = [
@@ -219,12 +220,12 @@ def show_view(name: str, client: LabClient, words: Sequence[str] = ()) -> None:
         show_static(*render_static(name, client, words))
 
 
-def show_timeline(state: dict[str, Any]) -> None:
+def show_timeline(state: dict[str, Any], policy: HelpPolicy) -> None:
     """Display the container start timeline that %explain has measured."""
     if has_frontend():
         from labkit.views.timeline.view import TimelineView
 
-        _display(TimelineView(state))
+        _display(TimelineView(state, policy))
     else:
         from labkit.views.timeline import picture
 

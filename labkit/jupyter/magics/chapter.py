@@ -14,6 +14,7 @@ from labkit.base.errors import Conflict, InvalidParameter, LabkitError, Unsuppor
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
 from labkit.client import ownership
+from labkit.client.actor import Actor
 from labkit.client.selection import Selection
 from labkit.jupyter.magics.line import NotebookKernel
 from labkit.jupyter.magics.session import CHAPTER_LABEL
@@ -164,7 +165,7 @@ def _left_sentences(notebook: NotebookKernel, number: str) -> list[str]:
     sentences, recorded, paths = [], set(), notebook.selection.paths
     for owner in sorted(record.owners(paths), key=lambda owner: owner != _owner(number)):
         recorded |= {entry.id for entry in record.entries(owner, paths)}
-        if (chapter := ownership.Actor(owner).chapter) and (
+        if (chapter := Actor(owner).chapter) and (
             left := removal.existing(owner, notebook.selection)
         ):
             origin = "an earlier run" if chapter == number else f"chapter {chapter}"
@@ -202,7 +203,7 @@ def require_names(
     """
     owner = f"{kind}:{number}"
     holders = ownership.conflicts(owner, names or {}, selection)
-    if holders and all(holder and ownership.Actor(holder).chapter for holder in holders.values()):
+    if holders and all(holder and Actor(holder).chapter for holder in holders.values()):
         for other in sorted(set(filter(None, holders.values()))):
             ownership.remove(
                 other,
@@ -212,14 +213,14 @@ def require_names(
             with contextlib.suppress(OSError):
                 ChapterJournal(is_building=True).write(journal_path(other, selection.paths))
             print(
-                f"The objects of {ownership.Actor(other).title} were removed, because {kind} "
+                f"The objects of {Actor(other).title} were removed, because {kind} "
                 f"{number} needs their names. To continue there, run its part's first cell again."
             )
         holders = dict.fromkeys(ownership.conflicts(owner, names or {}, selection))
     taken = {
-        subject: f"{subject} (from {ownership.Actor(holder).title})" if holder else subject
+        subject: f"{subject} (from {Actor(holder).title})" if holder else subject
         for subject, holder in holders.items()
-        if not (holder and ownership.Actor(holder).chapter)
+        if not (holder and Actor(holder).chapter)
     }
     if taken:
         from labkit.client.ownership.names import removal_commands

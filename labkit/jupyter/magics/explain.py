@@ -162,10 +162,10 @@ def run_explain(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
     if keep:
         from labkit.views.timeline.view import TimelineView
 
-        return TimelineView(state)
+        return TimelineView(state, notebook.selection.help)
     from labkit import views
 
-    views.show_timeline(state)
+    views.show_timeline(state, notebook.selection.help)
     return None
 
 

@@ -315,10 +315,10 @@ def run_trash(notebook: NotebookKernel, words: list[str], surface: NotebookSurfa
     return run(words, surface, "%lab trash", notebook.selection.paths)
 
 
-def run_source(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
+def run_source(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.views.source.command import run
 
-    return run(words, surface, "%lab source")
+    return run(words, surface, "%lab source", notebook.selection)
 
 
 def run_tools(_notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:

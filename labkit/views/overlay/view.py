@@ -69,7 +69,7 @@ class OverlayView(PacketsView):
         self._seen_intact: set[tuple[str, int]] = set()
         self._scene_source: object = None
         self._scene: JsonDict | None = None
-        listings = panel_listings(OVERLAY_STEPS)
+        listings = panel_listings(OVERLAY_STEPS, client.selection.help)
         super().__init__(client, identifier, target, listings=listings, pane=self._room, **kwargs)
 
     def _fetch_state(self) -> Mapping[str, Any]:

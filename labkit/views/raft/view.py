@@ -96,9 +96,8 @@ class RaftView(LiveView):
         self._load_count = 0
         first = self._load_trace(piece)
         recorded = {} if piece["live"] else self._narrated_piece
-        super().__init__(
-            lambda: first, piece=recorded, listings=panel_listings(RAFT_STEPS), **kwargs
-        )
+        listings = panel_listings(RAFT_STEPS, client.selection.help)
+        super().__init__(lambda: first, piece=recorded, listings=listings, **kwargs)
         self.on_msg(self._handle_message)
 
     # -- what is shown ----------------------------------------------------------------------------

@@ -58,7 +58,7 @@ class RolloutView(DrawingView):
             return state
 
         steps = _own_steps(client, identifier)
-        super().__init__(fetch, listings=panel_listings(steps), **kwargs)
+        super().__init__(fetch, listings=panel_listings(steps, client.selection.help), **kwargs)
 
 
 def _own_steps(client: LabClient, identifier: str) -> list[str]:

@@ -15,5 +15,5 @@ if TYPE_CHECKING:
 
 def make(client: LabClient, words: list[str]) -> FramesView:
     """Return the live view of the named pod, or else of a pending one or the newest."""
-    listings = panel_listings(SCHEDULER_STEPS)
+    listings = panel_listings(SCHEDULER_STEPS, client.selection.help)
     return FramesView(lambda: scheduler_state(read(client, words)), listings=listings)

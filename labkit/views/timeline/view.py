@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from labkit.base.types import JsonDict
+from labkit.records.help_policy import HelpPolicy
 from labkit.views.common.base import View, view_module
 from labkit.views.source.panel import panel_listings
 from labkit.views.timeline.picture import describe, draw, explain_step, format_span
@@ -19,7 +20,7 @@ class TimelineView(View):
 
     _esm = view_module("drawing.js")
 
-    def __init__(self, measurement: Mapping[str, Any], **kwargs: Any) -> None:
+    def __init__(self, measurement: Mapping[str, Any], policy: HelpPolicy, **kwargs: Any) -> None:
         steps = measurement["steps"]
         choices = {
             str(number): {"say": explain_step(step), "code": step["code"]}
@@ -40,7 +41,7 @@ class TimelineView(View):
             "error": "",
         }
         names = [name for step in steps for _, group in step["code"] for name in group]
-        super().__init__(state=state, listings=panel_listings(names), **kwargs)
+        super().__init__(state=state, listings=panel_listings(names, policy), **kwargs)
 
     def static(self) -> tuple[str, str]:
         """Return the SVG and text of the measurement."""

@@ -46,7 +46,7 @@ def labs() -> Iterator[tuple[Any, FakeLab, FakeLab]]:
     """A view, the lab that it shows, and the lab that the kernel has selected since."""
     with listening_lab("first") as (first, shown), listening_lab("second") as (second, selected):
         with selecting(first):
-            view = make_view("events", LabClient(Selection.from_environment(), first))
+            view = make_view("events", LabClient(first))
         with selecting(second):
             assert os.environ["DOCKER_HOST"] == f"unix://{second.paths.docker_socket}"
             yield view, shown, selected

@@ -11,6 +11,7 @@ import pytest
 
 from labkit import views as widgets
 from labkit.base.errors import NotFound
+from labkit.client.selection import Selection
 from labkit.jupyter.magics.explain import RecordedRequests, timeline_state
 from labkit.views.common.svg import Drawing, fit, text_on
 from labkit.views.lifecycle import picture
@@ -190,7 +191,7 @@ def test_every_drawing_of_the_timeline_has_each_step_as_a_choice() -> None:
     steps = timeline_steps()
     steps[-1]["error"] = errno.ENOENT
     recorded = RecordedRequests(timeline={"steps": steps}, problem="the shim has ended")
-    view = TimelineView(timeline_state("docker run x", recorded))
+    view = TimelineView(timeline_state("docker run x", recorded), Selection.from_environment().help)
     choices = view.state["choices"]
     assert len(choices) == len(steps)
     assert choices[str(len(steps) - 1)]["say"].endswith("failed: No such file or directory")
