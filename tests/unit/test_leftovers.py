@@ -41,6 +41,7 @@ def test_a_broken_helper_matters_only_where_the_registry_wants_a_login(config, h
         program.write_text(HELPERS[helper])
         program.chmod(0o755)
     client = Mock(stream=Mock(side_effect=[[], Forbidden("pull access denied")]))
+    client.selection = Selection.from_environment()
     pull_image(client, BufferSurface(), parse("busybox"))
     assert client.stream.call_args.kwargs["headers"] == {"X-Registry-Auth": "e30="}  # {}
     with pytest.raises(Forbidden) as caught:

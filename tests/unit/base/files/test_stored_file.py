@@ -88,7 +88,7 @@ def test_concurrent_logins_are_all_stored(tmp_path, monkeypatch):
     assert len(json.loads((tmp_path / "config.json").read_text())["auths"]) == 24
 
 
-def test_concurrent_changes_reach_a_linked_kubeconfig(tmp_path, lab_paths, monkeypatch):
+def test_concurrent_changes_reach_a_linked_kubeconfig(tmp_path, lab_paths):
     link = tmp_path / "config"
     link.symlink_to("in-dotfiles")
     statuses = concurrently(
@@ -97,7 +97,6 @@ def test_concurrent_changes_reach_a_linked_kubeconfig(tmp_path, lab_paths, monke
             surface=BufferSurface(),
             cwd=tmp_path,
             selection=Selection(lab_paths, cluster={"KUBECONFIG": str(link)}),
-            selection=Selection.from_environment(),
         )
     )
     assert set(statuses) == {0}

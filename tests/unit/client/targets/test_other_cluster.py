@@ -144,7 +144,7 @@ def test_top_recognizes_a_missing_metrics_server(cluster, monkeypatch):
 )
 def test_open_forwards_to_the_selected_clusters_service(monkeypatch, line, expected):
     forwards = []
-    monkeypatch.setattr(open_port, "_open_forward", lambda *args: forwards.append(args[:3]))
+    monkeypatch.setattr(open_port, "_open_forward", lambda *args: forwards.append(args[1:]))
     open_port.open_port(SimpleNamespace(selection=Selection.from_environment()), line.split())
     assert forwards == [expected]
 
