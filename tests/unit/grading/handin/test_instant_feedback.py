@@ -169,9 +169,7 @@ def test_another_cluster_is_named_and_a_check_of_the_labs_nodes_is_not_gradable(
         refusal=lambda *_: InvalidParameter("another cluster is selected"),
         client=FakeLab({"/api/v1/pods": {"items": [pod]}}).kube_client(),
     )
-    monkeypatch.setattr(
-        "labkit.lessons.checks.state.selected_api.selected_cluster", lambda: cluster
-    )
+    monkeypatch.setattr("labkit.lessons.checks.state.selected_api.other_cluster", lambda _: cluster)
     world = instant.local_world(tiny.NAME, selection=Selection.from_environment())
     with pytest.raises(NotGradableHere, match="another cluster"):
         world.pod_exec("web", ["id"])
