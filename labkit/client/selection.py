@@ -23,7 +23,6 @@ from labkit.base.lab.paths import LabPaths
 from labkit.base.variables import ENVIRONMENT
 from labkit.client.actor import CHAPTER_VARIABLE, OWNER_VARIABLE, RUN_VARIABLE, Actor
 from labkit.client.endpoint import Endpoint, EngineSettings
-from labkit.client.proxy_bypass import with_bypass, without_bypass
 
 if TYPE_CHECKING:
     from labkit.records.help_policy import HelpPolicy
@@ -104,6 +103,8 @@ class Selection:
 
     def environment(self, base: Mapping[str, str] = ENVIRONMENT) -> dict[str, str]:
         """Return the environment of a child: `base`, with this selection instead of its own."""
+        from labkit.client.proxy_bypass import with_bypass, without_bypass
+
         variables = {name: value for name, value in base.items() if name not in _REPLACED}
         if LabPaths.from_environment(base) != self.paths:  # noqa: TID251 - this is the reader
             variables |= {"LABKIT_HOME": str(self.paths.home), "LABKIT_RUN": str(self.paths.run)}

@@ -67,7 +67,6 @@ def download_packages(
     lab: BaseLab,
     factory: BaseLabFactory,
     say: Callable[[str], None],
-    paths: LabPaths,
 ) -> None:
     """Run each image's install command, and keep its downloads in the store. Raises LabkitError.
 
@@ -84,9 +83,9 @@ def download_packages(
         pending = receipt.with_suffix(".pending")
         try:
             pending.write_text(key, encoding="utf-8")
-            lab.install(image, command, paths)
+            lab.install(image, command, factory.user.paths)
             if _USES_LISTS.search(command):
-                _follow_new_lists(lab, store, say, paths)
+                _follow_new_lists(lab, store, say, factory.user.paths)
             # Not the whole cache, which may hold the instructor's private packages.
             share_packages(catalog, store, served_since_ns=pending.stat().st_mtime_ns)
             pending.rename(receipt)

@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
+from labkit.client.selection import Selection
 from labkit.lessons.checks.availability import expect_available
 from labkit.lessons.checks.checks import Verdict, eventually, expect
 from labkit.lessons.checks.state.commands import record_command, recording
@@ -218,7 +219,8 @@ class Trial(Runner):
         from labkit.commands.explain.survey import explain_lab  # only a failure needs it
 
         try:
-            reports = map(explain_lab, self.namespaces)
+            selection = Selection.isolated(self.paths)
+            reports = (explain_lab(name, selection=selection) for name in self.namespaces)
             findings = [item for report in reports for item in report.findings if item.is_fault]
         except LabkitError as error:
             return f"`explain` could not tell why: {error.message}"

@@ -97,7 +97,7 @@ def _start(call: Call, exercise: Exercise, offers: list[Offer], name: str) -> No
         incident = load_incidents(file)[incident.name]
         state |= {"file": str(file), "incident": incident.name}
     resume_lesson(call.selection.paths)
-    call.client.wake = ensure_daemon
+    call.client.wake = lambda: ensure_daemon(call.selection.paths)
     drill = Drill(seed, (name,), incident.suffix, declared_in=incident)
     drills.begin(call, drill, str(parent), **state)
     say(call, "", f"Students are also asked: {evidence_of(drill).question}")

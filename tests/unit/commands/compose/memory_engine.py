@@ -18,6 +18,7 @@ from urllib.parse import parse_qsl
 
 from labkit.client import Client, HijackedStream, Response, StreamResponse, api_error
 from labkit.client.encoding import encode_query
+from labkit.client.selection import Selection
 from tests.support.fake_lab import frame
 
 EPOCH_S = 1_767_225_600  # 2026-01-01T00:00:00Z
@@ -174,7 +175,7 @@ class MemoryEngine(Client):
     """A client whose requests go to its own state. `actions` lists what happened to containers."""
 
     def __init__(self):
-        super().__init__("unix:///memory")
+        super().__init__(Selection.from_environment(), "unix:///memory")
         self._api_version = "1.50"
         self.clock = Clock()
         self.containers, self.images, self.networks, self.volumes = {}, {}, {}, {}
