@@ -7,6 +7,7 @@ from textwrap import dedent
 
 import pytest
 
+from labkit.client.selection import Selection
 from labkit.commands.compose import main
 from labkit.commands.compose.execution import conditions, convergence, executor
 from labkit.commands.compose.output import log_follower
@@ -89,6 +90,7 @@ def compose(engine, tmp_path, monkeypatch):
         monkeypatch.delenv(name)
     for name in ("LABKIT_HOME", "LABKIT_RUN", "DOCKER_CONFIG"):
         monkeypatch.setenv(name, str(tmp_path))
+    engine.selection = Selection.from_environment()
     for module in (conditions, convergence, executor):
         monkeypatch.setattr(module, "time", engine.clock)
     monkeypatch.setattr(conditions, "_INITIAL_POLL_S", 0)
