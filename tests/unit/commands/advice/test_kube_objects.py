@@ -4,13 +4,18 @@ import base64
 import gzip
 import json
 from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
 
 import pytest
 
-from labkit.client.diagnosis.kube_facts import why_unready
+from labkit.client.diagnosis.kube_facts import Cluster, why_unready
 from labkit.client.diagnosis.kube_messages import explain_refusal
+from labkit.client.diagnosis.kube_settings import variable_findings
+from labkit.client.selection import Selection
+from labkit.cluster.control import View
 from labkit.commands.advice.kube_objects import advice_on_pod, hint_for_row
 from labkit.commands.explain.kube_named import object_findings
+from labkit.commands.kubectl.suggestions import advise_on_kubectl
 from labkit.daemon.http.certificates import Authority
 
 from .kube_fakes import FakeCluster
@@ -256,3 +261,39 @@ def test_a_hook_that_needs_a_secret_of_its_chart_is_told_the_order(
     advice = FakeCluster(hook, record).describe()
     assert "needs the Secret settings, which does not exist" in advice
     assert (f"Job schema is a {event} hook" in advice) == is_order
+
+
+# -- remedies that could do harm -----------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("line", "error", "expected", "harmful"),
+    [
+        ("create namespace shop", 'namespaces "shop" already exists', "use shop", "kubectl delete"),
+        (
+            "get nodes",
+            'User "a" cannot list resource "nodes" in API group "" at the cluster scope',
+            "a ClusterRole with just that rule",
+            "a Role and",
+        ),
+    ],
+)
+def test_a_refusal_gets_a_remedy_that_works_and_destroys_nothing(line, error, expected, harmful):
+    selection = Selection.from_environment()
+    advice = advise_on_kubectl(line, tuple(line.split()), error, lambda _: "", selection)
+    assert expected in advice
+    assert harmful not in advice
+
+
+@pytest.mark.parametrize(
+    ("resource", "field", "command"),
+    [("secrets", "secretRef", "describe pod web"), ("configmaps", "configMapRef", "printenv A")],
+)
+def test_the_command_for_an_old_variable_prints_no_secret(resource, field, command):
+    stale, view = pod(), View()
+    stale["metadata"]["namespace"] = "default"
+    view.put(f"{resource}/default/settings", {"data": {"A": "bmV3"}}, 1)
+    spec = {"name": "main", "envFrom": [{field: {"name": "settings"}}]}
+    container = SimpleNamespace(is_live=True, variables={"A": "old"})
+    [finding] = variable_findings(Cluster(view), stale, spec, container)
+    assert finding.evidence.command.endswith(command)
