@@ -17,7 +17,7 @@ from labkit.base.kubeapi.programs import tools_directory
 from labkit.client import LabClient, ensure_daemon, inherited
 from labkit.client.lab_selection import OWN, current_name
 from labkit.client.selection import Selection
-from labkit.commands.grammar.dispatch import dispatch
+from labkit.commands.grammar.dispatch import dispatch, one_of
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.lab.shell import wrappers_without
 from labkit.commands.lab.shell_lab import entering_lines
@@ -134,7 +134,8 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "lab
         with closing(LabClient(lab.selection.in_lab(paths.own), timeout_s=None)) as own:
             own.wake = partial(ensure_daemon, paths.own)
             return run(words, own, surface, prog)
-    return dispatch(tree, words or ["list"], lab, surface, package=__package__, misuse=2)
+    choices = {"shell": one_of("sh", "fish")}
+    return dispatch(tree, words or ["list"], lab, surface, choices, package=__package__, misuse=2)
 
 
 def run_in_terminal(argv: Sequence[str], selection: Selection) -> int:
