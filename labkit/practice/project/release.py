@@ -64,7 +64,7 @@ class ReleaseTrial(KubeTrial):
     def environment(self, lab: LabPaths) -> dict[str, str]:
         inherited = super().environment(lab)
         variables = {name: value for name, value in inherited.items() if name[:4] != "GIT_"}
-        path = [str(wrappers_without((), self.paths)), variables.get("PATH", os.defpath)]
+        path = [str(wrappers_without((), lab)), variables.get("PATH", os.defpath)]
         if helm := find_program("helm"):
             path.append(str(Path(helm).parent))
         return variables | {

@@ -118,6 +118,13 @@ def test_a_release_of_any_name_is_found(repository: Path, prefix: str) -> None:
     assert names == {"api": prefix, "db": f"{prefix}-db"}
 
 
+def test_a_releases_files_can_be_rendered_outside_the_sandbox(repository, monkeypatch, short_tmp):
+    monkeypatch.setenv("LABKIT_RUN", str(short_tmp / "run"))
+    Work("orders", 7).write(repository)
+    trial = ReleaseTrial(repository, read_application(repository))
+    assert trial.render("REGISTRY", program="printenv").strip() == "localhost:5000"
+
+
 def test_a_begun_poll_gets_no_description(repository: Path) -> None:
     catch_up(repository, 4)
     assert cli.main(["project", "start", "--dir", "."]) == 0
