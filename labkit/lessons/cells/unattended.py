@@ -15,7 +15,7 @@ from labkit.base.files.trees import check_depth
 from labkit.client.disposable_lab import DisposableLab
 from labkit.client.ownership.files import is_in_workdir
 from labkit.client.selection import Selection
-from labkit.lessons.cells.kernel_selection import publish, set_variables
+from labkit.lessons.cells.kernel_selection import return_to, set_variables
 from labkit.lessons.cells.pipeline import request_part
 from labkit.records.course.course_directory import builtin_course, course_files
 from labkit.records.course.files import chapter_path
@@ -70,7 +70,7 @@ def isolate(owner: str, notebook_directory: Path, selection: Selection) -> Path:
         directory = Path(parent).resolve() / source.name
         _copy_files(source, directory)
         lab = stack.enter_context(DisposableLab.for_lesson(selection, owner, directory))
-        publish(selection.in_lab(lab.paths))  # `begin_lesson` sets aside what was inherited
+        return_to(lab.selection, selection)
         # Jupyter may kill the kernel while it waits for the lab to go, so the files go first.
         stack.callback(shutil.rmtree, parent, ignore_errors=True)
         atexit.register(stack.pop_all().close)

@@ -11,6 +11,7 @@ import tempfile
 from contextlib import closing
 from pathlib import Path
 
+import nbclient
 import nbformat
 import pytest
 
@@ -118,6 +119,18 @@ def test_a_lesson(own, course, path, name):
     cells = [cell for cell in nbformat.read(notebook, 4).cells if cell.cell_type == "code"]
     opening = [(cell.source, cell.id) for cell in cells[:2]]  # the seed, and the lesson's start
     assert run_in_kernel(notebook.parent, *opening) == own.lesson(name).home
+
+
+@pytest.mark.release
+def test_a_lesson_that_a_program_runs_ignores_the_setting_to_inherit(own, course, monkeypatch):
+    monkeypatch.setenv("LABKIT_LESSON_ENGINE", "inherit")
+    path = next(course.glob("notebooks/02-*.ipynb"))
+    notebook = nbformat.read(path, 4)
+    opening = [cell for cell in notebook.cells if cell.cell_type == "code"][:2]
+    notebook.cells = [*opening, nbformat.v4.new_code_cell(CELL)]
+    nbclient.execute(notebook, cwd=path.parent)
+    output = "".join(item.get("text", "") for item in notebook.cells[-1].outputs)
+    assert home_of(output).name.startswith("chapter-02.run-")
 
 
 @pytest.mark.release
