@@ -11,7 +11,6 @@ from pathlib import Path
 from labkit.base.lab.paths import LabPaths
 from labkit.client.lab_selection import current_name
 from labkit.jupyter.magics.kernel_lab import KernelLab
-from labkit.lessons.cells.kernel_selection import selecting
 from labkit.lessons.cells.pipeline import CellRun, Slot, Stage
 from labkit.records.course.course_panel import LISTED_LAB
 from labkit.records.labs.labs import PRACTICE
@@ -30,8 +29,7 @@ class PanelLab(Stage):
             return
         paths, selection = LabPaths(Path(listed["home"]), Path(listed["run"])), cell.selection
         if listed["is_for_row"]:
-            # A look at one object leaves the notebook where the learner has put it.
-            cell.cleanup.enter_context(selecting(selection.in_lab(paths).confined()))
+            cell.other_lab = paths  # a look at one object leaves the notebook where it is
         elif current_name(paths) == PRACTICE:
             self._visits.visit(PRACTICE, selection)
         elif paths != selection.paths:  # as the lesson's own cells do

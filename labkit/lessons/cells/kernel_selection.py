@@ -25,18 +25,29 @@ def publish(selection: Selection) -> Selection:
 def return_to(earlier: Selection, selection: Selection) -> Selection:
     """Publish the lab, the engine and the cluster of `earlier`, with the owner of `selection`."""
     chapter, owner, cell_run = selection.chapter, selection.owner, selection.cell_run
+    earlier = _with_docker_config(earlier, selection)
     return publish(replace(earlier, chapter=chapter, owner=owner, cell_run=cell_run))
 
 
 @contextmanager
 def selecting(selection: Selection) -> Iterator[None]:
-    """Publish a selection until the block ends."""
+    """Publish a selection until the block ends. A DOCKER_CONFIG that the block sets stays."""
     previous = Selection.from_environment()  # noqa: TID251 - an entrance
     try:
         publish(selection)
         yield
     finally:
+        current = Selection.from_environment()  # noqa: TID251 - an entrance
+        if current.engine.config_dir != selection.engine.config_dir:
+            previous = _with_docker_config(previous, current)
         publish(previous)
+
+
+def _with_docker_config(selection: Selection, source: Selection) -> Selection:
+    """Return `selection` with the DOCKER_CONFIG of `source`, in which a lesson hides its logins."""
+    name = "DOCKER_CONFIG"
+    value = source.engine.variables.get(name)
+    return selection.with_variables({name: value}) if value else selection.without([name])
 
 
 def switch_owner(selection: Selection) -> Selection:

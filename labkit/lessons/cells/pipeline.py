@@ -14,7 +14,9 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, ClassVar, Literal, TypeVar
 
+from labkit.base.lab.paths import LabPaths
 from labkit.client.selection import Selection
+from labkit.lessons.cells.kernel_selection import selecting
 from labkit.records.course.upgrade_imports import upgrade_imports
 from labkit.records.exam_journal import running_exam
 from labkit.records.grader_mode import is_grading
@@ -68,6 +70,10 @@ class CellRun:
     """The error that IPython shows instead of running the cell."""
     is_skipped: bool = False
     """Whether a stage acts in place of the cell's code."""
+    other_lab: LabPaths | None = None
+    """The lab for the cell's code alone. No stage sees it, so none takes it for the learner's."""
+    visit: ExitStack = field(default_factory=ExitStack)
+    """The way back from `other_lab`."""
     result: ExecutionResult | None = None
     cleanup: ExitStack = field(default_factory=ExitStack)
     """What lasts until every stage has finished."""
@@ -168,6 +174,8 @@ class Pipeline:
         self._running.append(cell)
         for stage in stages:
             self._call(stage.start_cell, cell)
+        if cell.other_lab:
+            cell.visit.enter_context(selecting(cell.selection.in_lab(cell.other_lab).confined()))
 
     def visit(self, tree: ast.Module) -> ast.Module:
         """Reject or empty the cell if a stage has asked for that.
@@ -187,6 +195,7 @@ class Pipeline:
                 cell, self._running = started, self._running[:depth]
                 break
         cell.result = result
+        cell.visit.close()
         with cell.cleanup:
             for stage in self._active_stages():
                 self._call(stage.finish_cell, cell)

@@ -13,7 +13,8 @@ from IPython.utils.capture import capture_output
 from labkit.base.lab.paths import LabPaths
 from labkit.client.selection import Selection
 from labkit.jupyter.magics.session import KernelSession
-from labkit.lessons.cells.kernel_selection import acting_for
+from labkit.lessons.cells.kernel_selection import acting_for, return_to, selecting
+from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
 
 
 @pytest.fixture(autouse=True)
@@ -69,3 +70,34 @@ def test_the_engine_that_a_step_selects_outlasts_its_owner(folders: Any) -> None
         assert os.environ["LABKIT_OWNER"] == "chapter:01/run-web"
         os.environ["DOCKER_HOST"] = host
     assert Selection.from_environment() == before.with_variables({"DOCKER_HOST": host})
+
+
+def test_a_private_docker_configuration_outlasts_a_visit_to_another_lab(folders: Any) -> None:
+    before, private = Selection.from_environment(), {"DOCKER_CONFIG": f"{folders}/logins"}
+    with selecting(before.in_lab(before.paths.separate)):
+        os.environ.update(private)
+    assert Selection.from_environment() == before.with_variables(private)
+    assert return_to(before, Selection.from_environment()) == before.with_variables(private)
+
+
+def test_no_stage_sees_the_lab_that_only_a_cells_code_visits(shell: Any) -> None:
+    before, seen = Selection.from_environment(), []
+
+    class Visit(Stage):
+        slot = Slot.PANEL
+
+        def start_cell(self, cell: CellRun) -> None:
+            cell.other_lab = before.paths.separate
+
+    class Watch(Stage):
+        slot = Slot.CHAPTER
+
+        def start_cell(self, cell: CellRun) -> None:
+            seen.append(cell.selection)
+
+        finish_cell = start_cell
+
+    pipeline = pipeline_of(shell)
+    with patch.dict(pipeline._stages, {Slot.PANEL: Visit(), Slot.CHAPTER: Watch()}):
+        output = run(shell, "import os; print(os.environ['LABKIT_HOME'])")
+    assert (output.strip(), seen) == (str(before.paths.separate.home), [before, before])
