@@ -115,9 +115,12 @@ def _manifest(api: str, kind: str, name: str, home: str = NAME, **fields: Any) -
     return {"apiVersion": api, "kind": kind, "metadata": metadata, **fields}
 
 
-def _kubectl(config: str, *args: str, stdin: str = "") -> str:
+def _kubectl(lab: Client, config: str, *args: str, stdin: str = "") -> str:
     argv = [sys.executable, "-m", "labkit.cli", "kubectl", "--kubeconfig", config, *args]
-    process = subprocess.run(argv, input=stdin, capture_output=True, text=True, check=False)
+    environment = lab.selection.environment()
+    process = subprocess.run(
+        argv, input=stdin, capture_output=True, text=True, check=False, env=environment
+    )
     if process.returncode:
         raise CommandError(process.stderr.strip() or process.stdout.strip())
     return process.stdout
@@ -129,14 +132,14 @@ def start(lab: Client) -> str:
     if cluster["state"] != "running":
         raise CommandError("no Kubernetes cluster runs in this lab", hint="labkit kube start")
     manifest_list = {"apiVersion": "v1", "kind": "List", "items": manifests()}
-    _kubectl(cluster["kubeconfig"], "apply", "--server-side", "--force-conflicts", "-f", "-",
+    _kubectl(lab, cluster["kubeconfig"], "apply", "--server-side", "--force-conflicts", "-f", "-",
              stdin=json.dumps(manifest_list))  # fmt: skip
     config = cluster["kubeconfig"]
     port_path = '{.spec.ports[?(@.name=="http")].nodePort}'
-    port = _kubectl(config, "-n", NAME, "get", "service", NAME, "-o", f"jsonpath={port_path}")
+    port = _kubectl(lab, config, "-n", NAME, "get", "service", NAME, "-o", f"jsonpath={port_path}")
     deadline = time.monotonic() + _READY_S
     while time.monotonic() < deadline:
-        ready = _kubectl(config, "-n", NAME, "get", "deployment", NAME,
+        ready = _kubectl(lab, config, "-n", NAME, "get", "deployment", NAME,
                          "-o", "jsonpath={.status.readyReplicas}")  # fmt: skip
         for published in lab.json("GET", "/v1/kube")["entrances"]:
             if ready == "1" and str(published["port"]) == port:
