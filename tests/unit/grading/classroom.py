@@ -55,8 +55,8 @@ class Classroom:
         self._capsys = capsys
 
     @contextmanager
-    def open_grader(self, exercise, _user, kernel=""):
-        self.labs.in_own_kernel = kernel == "own"
+    def open_grader(self, exercise, user, kernel=""):
+        self.labs.user, self.labs.in_own_kernel = user, kernel == "own"
         yield InProcessGrader(exercise, self.labs, exercise.limits)
 
     def write(self, path, total=tiny.SUM, words=tiny.WORDS, seed=3):

@@ -10,7 +10,6 @@ from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.variants import Offer
 
 _SAMPLE_SEEDS = range(1, 21)
-"""The placeholders that are not drawn: each lab has its own."""
 
 
 def drawn_values(offer: Offer) -> dict[str, str]:
