@@ -177,7 +177,11 @@ def test_a_notebook_gets_a_lab_of_its_own_and_its_output_is_logged(
 ) -> None:
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path))
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/docker.sock")
-    source = "import os\nassert 'DOCKER_HOST' not in os.environ\nprint(os.environ['LABKIT_HOME'])"
+    source = (
+        "from os import environ\n"
+        "assert environ['DOCKER_HOST'] == f\"unix://{environ['LABKIT_RUN']}/docker.sock\"\n"
+        "print(environ['LABKIT_HOME'])"
+    )
     path = notebook(tmp_path / "in.ipynb", source)
     register()
     with warnings.catch_warnings(), caplog.at_level("INFO", "papermill"):
