@@ -66,9 +66,9 @@ def unscheduled(cluster: Cluster, pod: Json) -> Iterator[Finding]:
     facts = [
         _shortage(cluster, pod, resource)
         for resource in ("cpu", "memory")
-        if f"Insufficient {resource}" in message
+        if nodes and f"Insufficient {resource}" in message  # the user may not see any nodes
     ]
-    if "node affinity/selector" in message:
+    if nodes and "node affinity/selector" in message:
         for key, value in (spec.get("nodeSelector") or {}).items():
             if all(labels_of(node).get(key) != value for node in nodes):
                 facts.append(f"no node has the label {key}={value} of its nodeSelector")

@@ -22,7 +22,6 @@ from labkit.client.diagnosis.cache_mounts import (
 )
 from labkit.client.diagnosis.collect import Facts
 from labkit.client.diagnosis.engine_evidence import EngineEvidence
-from labkit.client.diagnosis.findings import is_secret_name
 from labkit.client.diagnosis.mounts import path_errors
 from labkit.client.diagnosis.packages import explain_offline_package
 from labkit.client.diagnosis.patterns import closest
@@ -33,6 +32,9 @@ _FILES_MAX = 5000
 _STEPS_MAX = 100
 _BYTES_MAX = 1 << 16
 _SECRET_FILE = re.compile(r"\.(env|npmrc|netrc|pypirc|pem|key)$|^id_(rsa|ecdsa|ed25519)$")
+_SECRET_WORD = re.compile(
+    r"(?i)(?<![a-z])(pass(word|wd|phrase)?|secret|token|credential|(api)?key|auth)s?(?![a-z])"
+)
 _MISSING_FILE = re.compile(
     r"No such file or directory: '(.+?)'|ENOENT: .*open '(.+?)'"
     r"|(?:'([^'\n]+)'|(?<!\S)([\w./-]+)): (?:\[Errno 2\] )?No such file(?! or directory: ')"
@@ -292,7 +294,7 @@ def _is_secret(build: Build, name: str) -> bool:
     """Return whether a file of the context is passed as a secret, or is named like one."""
     sources = re.findall(r"(?:src|source)=([^,]+)", ",".join(build.secrets or ()))
     is_data = Path(name).suffix in ("", ".txt", ".json")
-    is_named_so = _SECRET_FILE.search(name) or (is_data and is_secret_name(name))
+    is_named_so = _SECRET_FILE.search(name) or (is_data and _SECRET_WORD.search(name))
     return bool(is_named_so) or name in map(posixpath.basename, sources)
 
 

@@ -142,9 +142,11 @@ def _stopped_pod(
 ) -> str | None:
     if line.verb not in ("logs", "exec", "port-forward") or "command terminated" in output:
         return None
-    if not line.operands:  # a selector chose the Pods
+    # Of the Pods of a selector or a workload, the server may name one.
+    names = [*re.findall(r'in pod "(\w[\w.-]*)" is waiting to start', output), *line.operands]
+    if not names:
         return None
-    name = line.operands[0] if "/" in line.operands[0] else f"pod/{line.operands[0]}"
+    name = names[0] if "/" in names[0] else f"pod/{names[0]}"
     obj = json.loads(kubectl(["get", name, *_namespace(line), "-o", "json"]) or "{}")
     if obj.get("kind") != "Pod":
         labels = obj.get("spec", {}).get("selector", {}).get("matchLabels")

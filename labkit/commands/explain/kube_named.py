@@ -80,8 +80,9 @@ class _Neighbourhood:
         if obj["kind"] == "Pod":
             self._get_references(referenced_objects(obj))
             if not node_of(obj):  # any Pod's requests may take its room
-                self._list("nodes")
-                self._put("pods", self._client.get(collection_path("pods"))["items"])
+                with suppress(CommandError):  # the user may be confined to a namespace
+                    self._put("pods", self._client.get(collection_path("pods"))["items"])
+                    self._list("nodes")
         elif obj["kind"] == "Ingress":
             names = [tls.get("secretName") for tls in obj["spec"].get("tls") or ()]
             self._get_references(("secrets", name) for name in names if name)

@@ -15,7 +15,7 @@ PASSED = ["id=token,src=token"]
 @pytest.fixture
 def advise(tmp_path):
     """Return the advice on a Dockerfile whose last step has printed this."""
-    for name in ("token", ".npmrc", "supplier.txt", "prices.txt", "auth.py"):
+    for name in ("token", ".npmrc", "supplier.txt", "prices.txt", "authors.txt", "auth.py"):
         (tmp_path / name).write_text("made-up")
 
     def explain(steps, printed, secrets=()):
@@ -57,7 +57,7 @@ def test_a_step_that_has_its_secret_fails_for_another_reason(advise):
     assert advise([READS_SECRET], "401", PASSED) is None
 
 
-@pytest.mark.parametrize("name", ["prices.txt", "auth.py"])
+@pytest.mark.parametrize("name", ["prices.txt", "authors.txt", "auth.py"])
 def test_an_ordinary_file_is_copied(advise, name):
     assert "COPY it" in advise([f"RUN cat {name}"], f"cat: {name}: No such file or directory")
 

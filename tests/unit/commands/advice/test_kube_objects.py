@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from labkit.base.errors import CommandError
 from labkit.client.diagnosis.kube_facts import Cluster, why_unready
 from labkit.client.diagnosis.kube_messages import explain_refusal
 from labkit.client.diagnosis.kube_settings import variable_findings
@@ -116,6 +117,33 @@ def test_only_a_cordoned_node_is_to_be_uncordoned(message, spec, remedy):
     advice = FakeCluster(pod({"conditions": conditions}, nodeName=""), node).describe()
     assert remedy in advice
     assert ("uncordon" in advice) == (remedy == "uncordon")
+
+
+def test_a_user_who_is_confined_to_a_namespace_learns_only_what_the_scheduler_says():
+    class Confined(FakeCluster):
+        def get(self, path, **query):
+            if "/namespaces/" not in path:
+                raise CommandError("Error from server (Forbidden)")
+            return super().get(path, **query)
+
+    message = "1 Insufficient cpu, 1 node(s) didn't match Pod's node affinity/selector"
+    conditions = [{"type": "PodScheduled", "status": "False", "message": message}]
+    pending = pod({"conditions": conditions}, nodeName="", nodeSelector={"disk": "ssd"})
+    [finding] = findings(Confined(pending), "pods")
+    assert finding.text == f"Pod web is Pending, and the scheduler says “{message}”"
+
+
+@pytest.mark.parametrize("line", ["logs deploy/web", "logs -l app=web"])
+def test_of_several_pods_the_one_that_the_server_names_is_examined(line):
+    error = 'Error from server (BadRequest): container "main" in pod "web-1" is waiting to start: '
+    asked = []
+
+    def kubectl(words):
+        asked.append(words[:2])
+        return ""
+
+    advise_on_kubectl(line, tuple(line.split()), error, kubectl, Selection.from_environment())
+    assert ["get", "pod/web-1"] in asked
 
 
 # -- Services and Ingresses ----------------------------------------------------------------------
