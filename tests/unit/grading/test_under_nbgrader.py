@@ -16,6 +16,7 @@ import pytest
 
 from labkit.base.errors import CommandError
 from labkit.client.disposable_lab import wait_for_abandoned_labs
+from labkit.client.selection import Selection
 from labkit.grading.handin import instant
 from labkit.jupyter.magics.exercise import run_check
 from labkit.lessons.checks.checks import Check, CheckResult
@@ -28,8 +29,14 @@ class Notebook:
 
     shell = None
     exit_code = 0
-    pipeline = SimpleNamespace(mode=None, stage=lambda _: SimpleNamespace(history=None))
-    session = SimpleNamespace(ensure=lambda: None)
+    stage = SimpleNamespace(history=None, is_visiting=lambda _: False)
+    pipeline = SimpleNamespace(mode=None, stage=lambda _: Notebook.stage)
+
+    def __init__(self) -> None:
+        self.selection = Selection.from_environment()
+
+    def ensure_lab(self) -> None:
+        pass
 
     def parse(self, text: str) -> Any:
         return SimpleNamespace(words=text.split())
@@ -49,14 +56,14 @@ def report(score: float) -> Report:
 
 @pytest.mark.parametrize("score", [0.0, 2.5, 4.0])
 def test_a_check_is_worth_its_points(monkeypatch: pytest.MonkeyPatch, score: float) -> None:
-    monkeypatch.setattr(instant, "check", lambda name, stage, level: report(score))
+    monkeypatch.setattr(instant, "check", lambda *_, **__: report(score))
     assert run_check(Notebook(), "01", keep=False) is None
     monkeypatch.setenv("NBGRADER_EXECUTION", "autograde")
     assert repr(run_check(Notebook(), "01", keep=False)) == repr(score)
 
 
 def test_checks_that_cannot_run_are_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
-    def fail(name: str | None, stage: int | None, level: int | None) -> Report:
+    def fail(*_: object, **__: object) -> Report:
         raise CommandError("no lab")
 
     monkeypatch.setattr(instant, "check", fail)

@@ -146,7 +146,8 @@ class Injector(Runner):
 def act(name: str, parent: Path, action: str) -> Answer:
     """Take a drill through one stage. Only the injection is followed by a question at once."""
     drill = drill_of(name)
-    with contextlib.closing((Injector if action == "inject" else Runner)(drill, parent)) as runner:
+    kind = Injector if action == "inject" else Runner
+    with contextlib.closing(kind(drill, parent, Selection.from_environment())) as runner:
         if action == "inject":
             runner.ensure_unused()
             runner.build()

@@ -8,6 +8,7 @@ from pathlib import Path
 from unittest.mock import Mock
 
 from labkit.base.lab import relayed_ports
+from labkit.base.lab.paths import LabPaths
 from labkit.commands.browser_links import link_urls
 from labkit.host.network.port_relay import PortRelay
 
@@ -30,8 +31,8 @@ async def test_the_printed_link_leads_to_the_port_while_the_relay_runs(monkeypat
         inside, outside = server.sockets[0].getsockname()[1], listener.getsockname()[1]
         task = asyncio.create_task(PortRelay([listener]).serve(directory / relayed_ports.SPARE))
         await asyncio.sleep(0)
-        surface = Mock()
-        await asyncio.to_thread(link_urls, surface, [f"http://127.0.0.1:{inside}"])
+        surface, paths = Mock(), LabPaths(directory / "home", directory / "run")
+        await asyncio.to_thread(link_urls, surface, [f"http://127.0.0.1:{inside}"], paths)
         assert f"http://localhost:{outside}/" in surface.note.call_args.args[0]
         reader, writer = await asyncio.open_connection("127.0.0.1", outside)
         assert await reader.read() == b"hello"

@@ -5,7 +5,7 @@ import pytest
 from labkit.instructor.authoring.course.scaffold import take_over
 from labkit.jupyter.server.course_handlers import find_course
 from labkit.jupyter.server.course_outline import outline, revision
-from labkit.jupyter.server.workloads import container_row
+from labkit.jupyter.server.workloads import _container_row
 from labkit.lessons.copy.start_page import start_page
 from labkit.lessons.progress.review import ReviewCard, record_result
 from labkit.lessons.progress.store import (
@@ -160,7 +160,7 @@ def test_a_name_that_would_need_quoting_is_in_no_command(name):
         "Config": {"Image": "busybox", "Labels": {"com.docker.compose.project": name}},
         "State": {"Status": "exited", "ExitCode": 3},
     }
-    row = container_row(details, "default")
+    row = _container_row(details, "default", "docker")
     assert (row.state, row.health) == ("exited (3)", "bad")
     assert row.commands == {
         "log": "docker logs --tail 100 web",

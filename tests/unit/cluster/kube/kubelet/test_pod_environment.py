@@ -107,7 +107,7 @@ class Here(Volumes):
     """A node whose files lie in a folder."""
 
     def __init__(self, root):
-        self.root = root
+        self.root, self._has_shared_id = root, False
 
     def _local_path(self, path):
         return self.root / path.lstrip("/")
