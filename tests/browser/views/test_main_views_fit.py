@@ -19,9 +19,11 @@ VIEWS = {
     "raft": "%lab view raft tour",
     # A saved capture of a real swarm saves the minute that starting three nodes would take.
     "overlay": f"""import json, pathlib, types
+from labkit.client.selection import Selection
 from labkit.views.overlay.view import OverlayView
 capture = json.loads(pathlib.Path({str(CAPTURE)!r}).read_text())
-OverlayView(types.SimpleNamespace(json=lambda *_, **__: capture), capture["id"], "near")""",
+lab = types.SimpleNamespace(json=lambda *_, **__: capture, selection=Selection.from_environment())
+OverlayView(lab, capture["id"], "near")""",
 }
 # Steps through a view, and returns its greatest height, whether it ever scrolls sideways, and the
 # texts with too little contrast.
