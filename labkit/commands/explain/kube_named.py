@@ -1,6 +1,6 @@
 """The examination of one Kubernetes object that a command has just shown.
 
-It runs the rules of `explain`, but reads only those objects of one namespace that they need.
+It runs the rules of `explain`, but reads only those objects that they need.
 """
 
 from __future__ import annotations
@@ -81,8 +81,9 @@ class _Neighbourhood:
             self._get_references(referenced_objects(obj))
             if not node_of(obj):  # any Pod's requests may take its room
                 with suppress(CommandError):  # the user may be confined to a namespace
-                    self._put("pods", self._client.get(collection_path("pods"))["items"])
-                    self._list("nodes")
+                    self._list_everywhere("pods", "nodes")
+        elif obj["kind"] == "Service" and not obj["spec"].get("selector"):
+            self._list_everywhere("pods", "services", "nodes")  # its endpoints may be anywhere
         elif obj["kind"] == "Ingress":
             names = [tls.get("secretName") for tls in obj["spec"].get("tls") or ()]
             self._get_references(("secrets", name) for name in names if name)
@@ -93,6 +94,10 @@ class _Neighbourhood:
         self._put(
             resource, self._client.get(collection_path(resource, namespace), **query)["items"]
         )
+
+    def _list_everywhere(self, *resources: str) -> None:
+        for resource in resources:
+            self._put(resource, self._client.get(collection_path(resource))["items"])
 
     def _put(self, resource: str, objects: Iterable[Json]) -> None:
         for obj in objects:

@@ -18,13 +18,13 @@ CELLS = {
     "overlay": VIEWS["overlay"],
     "rollout": f"""from labkit.views.rollout.view import RolloutView
 load = json.loads(pathlib.Path({str(LOAD)!r}).read_text())
-RolloutView(types.SimpleNamespace(json=lambda *_, **__: load), "1")""",
+RolloutView(types.SimpleNamespace(json=lambda *_, **__: load, selection=lab.selection), "1")""",
     "scheduler": f"""import sys; sys.path.append({str(ROOT)!r})
 from tests.unit.views.test_scheduler_view import cluster, explain_scheduling, pod
 from labkit.views.scheduler.view import make
 nodes = cluster({{"key": "disk", "effect": "NoSchedule"}})
 result = explain_scheduling(nodes, pod("1Gi")) | dict(name="web", namespace="default", node="")
-make(types.SimpleNamespace(json=lambda *_, **__: result), [])""",
+make(types.SimpleNamespace(json=lambda *_, **__: result, selection=lab.selection), [])""",
     "events": "%lab view raft election",
     "command": "%lab source surge",
 }

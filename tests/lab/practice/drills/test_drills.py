@@ -54,7 +54,11 @@ from .drill_fakes import (
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.busybox]
 
-TIERS = {"loopback-bind": pytest.mark.long, "volume-name": pytest.mark.long}
+TIERS = {
+    "loopback-bind": pytest.mark.long,
+    "volume-name": pytest.mark.long,
+    "kube-route-port": pytest.mark.release,  # a Service whose endpoints are in another namespace
+}
 
 
 @pytest.fixture(scope="module")
