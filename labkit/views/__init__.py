@@ -181,9 +181,12 @@ def make_view(name: str, client: LabClient, words: Sequence[str] = ()) -> Any:
 
     Raises NotFound for an unknown view and InvalidParameter for invalid arguments.
     """
+    from labkit.views.common.base import LiveView
+
     _entry(name, words)
     view = import_module(f"{__name__}.{name}.view").make(client, list(words))
-    view.attach(client)
+    if isinstance(view, LiveView):  # the others tell a finished story
+        view.attach(client)
     return view
 
 

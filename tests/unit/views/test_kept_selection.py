@@ -70,3 +70,10 @@ def test_an_action_runs_in_the_lab_that_the_view_shows(labs: tuple[Any, FakeLab,
     reply = replies.get(timeout=60)
     assert (reply["status"], reply["output"]) == (0, "first")
     assert selected.requests == []
+
+
+def test_a_view_that_follows_no_lab_opens_too(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("labkit.views.request.view.read", lambda *_: {"title": "A request"})
+    view = make_view("request", LabClient(Selection.from_environment()))
+    assert view.state["title"] == "A request"
+    view.close()
