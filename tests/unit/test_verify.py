@@ -176,7 +176,8 @@ def test_it(): pass""",
 
 def test_a_record_sees_a_killed_fork_a_module_that_was_loaded_before_and_data(root):
     write(root, {**RECORDED, "tests/support/.keep": "", ".gitignore": "__pycache__"})
-    run_pytest(root, "-ptests.support.plugins.recording", "--record", "-n1", statuses=(0,))
+    options = ("-ptests.support.plugins.recording", "--record", "-n1", "--tier=quick,long")
+    run_pytest(root, *options, statuses=(0,))
     record = read_record(root)
     assert {Path(file).stem: entry.used for file, entry in record.items()} == {
         "test_sandbox": ["labkit/limits.py", "labkit/sandbox.py"],

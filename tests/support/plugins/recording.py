@@ -89,6 +89,9 @@ class Observer:
         groups = self.groups.setdefault(file_of(item.nodeid), [])
         groups.append((tier_of(item), lesson_of(item.nodeid)))
 
+    def pytest_collection_finish(self) -> None:
+        self._take_opened()  # `--tier` has read every test file, but not for the first test
+
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_setup(self, item: pytest.Item) -> None:
         import coverage
