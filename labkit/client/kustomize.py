@@ -33,7 +33,7 @@ REQUIREMENT = (
 )
 """The words that follow "needs"."""
 MISSING_RECORD = "kustomize-missing"
-"""The file in a lab's `client_state` that records a failure for want of Kustomize."""
+"""The file that records a failure for want of Kustomize."""
 SANDBOX_KUBECTL = "/opt/kustomize/kubectl"
 """The grader's kubectl in a sandbox. On PATH, it would replace labkit's client in scripts."""
 
@@ -98,19 +98,25 @@ def _messages(stderr: bytes) -> str:
     return _LOGGED_ERROR.sub(lambda match: f"error: {match[2] or ast.literal_eval(match[1])}", text)
 
 
+def _missing_record(paths: LabPaths) -> Path:
+    """Return the record's path, which lasts as long as the lab's objects, also over a reboot."""
+    # A sandbox's cells have a home of their own, which the grader does not see.
+    return (paths.client_state if is_grading() else paths.home) / MISSING_RECORD
+
+
 def require_kubectl(paths: LabPaths) -> str:
     """Return the real kubectl, or record in the lab that it is missing and raise Unavailable."""
     program = find_kubectl()
     if program is None:
         with suppress(OSError):  # without a lab, there is nothing to mark
-            (paths.client_state / MISSING_RECORD).touch()
+            _missing_record(paths).touch()
         raise Unavailable(f"cannot build the kustomization: it needs {REQUIREMENT}")
     return program
 
 
 def is_missed_in(paths: LabPaths) -> bool:
     """Return whether a command in a lab has needed Kustomize, which is still not installed."""
-    return (paths.client_state / MISSING_RECORD).exists() and find_kubectl() is None
+    return _missing_record(paths).exists() and find_kubectl() is None
 
 
 def build(

@@ -142,7 +142,7 @@ HOME = Layout(
         typed-commands/{_HEX * 6}.json solution-files/{_HEX * 64}
         typed-commands/{_HEX * 16}.jsonl typed-commands/store.key last-check.json
         owners/*.journal fetched-packages/{_HEX * 64} trusted-courses/{_HEX * 64}
-        published-courses/{_HEX * 64} validations/{_HEX * 64}
+        published-courses/{_HEX * 64} validations/{_HEX * 64} kustomize-missing
     """,
 )
 
@@ -160,6 +160,6 @@ RUN = Layout(
     """,
     unmistakable=f"""
         bin/{_HEX * 8}/ compose/{_HEX * 16} open-exercise current-context typed-commands.key
-        kustomize-missing outbound-*.pipe
+        outbound-*.pipe
     """,
 )

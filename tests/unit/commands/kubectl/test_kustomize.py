@@ -2,6 +2,7 @@
 
 import json
 import select
+import shutil
 import socket
 
 import pytest
@@ -154,6 +155,8 @@ def test_without_the_program_the_error_says_how_to_install_it(install, app, path
     code, surface = run(line, app, paths)
     assert code == 1
     assert INSTALL in surface.stderr
+    assert is_missed_in(paths)
+    shutil.rmtree(paths.run)  # as a reboot does
     assert is_missed_in(paths)
     install("first", "echo 'Kustomize Version: v5.7.1'")
     assert not is_missed_in(paths)
