@@ -94,7 +94,8 @@ class LabkitEngine:
         if not own_lab:
             _run_unconfined(nb_man, kernel_name, {**ENVIRONMENT, SETTING: "off"}, limits, kwargs)
             return
-        obstacle = _grade(nb_man, saved, limits, {**kwargs, "kernel_name": kernel_name})
+        options = {"kernel_name": kernel_name, "report_mode": _papermill_option("report_mode")}
+        obstacle = _grade(nb_man, saved, limits, kwargs | options)
         if not obstacle:
             return
         if os.getenv(TRUST_VARIABLE) != "1":
@@ -200,15 +201,15 @@ def _run_unconfined(
 def _directory(manager: Any) -> Path:
     """Return the directory with the notebook's files: that of `--cwd`, or else its own."""
     path = manager.nb.metadata.get("papermill", {}).get("input_path")
-    if not isinstance(path, str) or _has_cwd_option():
+    if not isinstance(path, str) or _papermill_option("cwd"):
         return Path.cwd()
     return Path(path).resolve().parent
 
 
-def _has_cwd_option() -> bool:
-    """Return whether papermill was given `--cwd`, which it does not pass on to an engine."""
+def _papermill_option(name: str) -> bool:
+    """Return whether papermill was given an option that it does not pass on to an engine."""
     return any(
-        frame.f_globals.get("__name__") == "papermill.execute" and frame.f_locals.get("cwd")
+        frame.f_globals.get("__name__") == "papermill.execute" and frame.f_locals.get(name)
         for frame, _ in traceback.walk_stack(None)
     )
 

@@ -152,6 +152,9 @@ class _KernelRun:
             parameters.append(f"seed = {seed}")
         position = next((n for n, node in enumerate(nodes, 1) if "parameters" in _tags(node)), 0)
         nodes.insert(position, _new_node(Cell("code", "\n".join(parameters), tags=(_INJECTED,))))
+        for node in nodes if self.options["report_mode"] else ():
+            if node.cell_type == "code":  # papermill has hidden only the cells that it was given
+                node.metadata.setdefault("jupyter", {})["source_hidden"] = True
         return nodes
 
 

@@ -64,10 +64,12 @@ def test_an_untidy_notebook_gets_the_mark_of_its_best_check(tmp_path):
         "record('sum', 0)",
     ]
     process, notebook = papermill(
-        tmp_path, cells, "-p", "seed", "9", "--log-output", checks=CONTROLLER
+        tmp_path, cells, "-p", "seed", "9", "--log-output", "--report-mode", checks=CONTROLLER
     )
     assert process.returncode == 0, process.stderr
     assert "ZMQInteractiveShell 9" in process.stderr
+    code = [cell for cell in notebook["cells"] if cell["cell_type"] == "code"]
+    assert all(cell["metadata"]["jupyter"]["source_hidden"] for cell in code)
     grade = notebook["metadata"]["labkit"]["grade"]
     assert (grade["score"], grade["max"], grade["visible_score"]) == (5, 6, 4)
     assert [cell["cell"] for cell in grade["failed_cells"]] == [6]
@@ -79,6 +81,7 @@ def test_a_relative_exercise_is_the_instructors_although_cwd_has_one_too(tmp_pat
     (planted / "checks.py").write_text("raise SystemExit('the checks of a student ran')")
     process, notebook = papermill(tmp_path, [], "--cwd", "ada", relative=True)
     assert process.returncode == 0, process.stderr
+    assert not any("jupyter" in cell["metadata"] for cell in notebook["cells"])
     assert notebook["metadata"]["labkit"]["grade"]["score"] == 3
 
 
