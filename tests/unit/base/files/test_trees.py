@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.files.trees import TREE_DEPTH_MAX, paths_below, walk_tree
+from labkit.base.files.trees import TREE_DEPTH_MAX, copy_tree, is_executable, paths_below, walk_tree
 from labkit.lessons.recording.folder import stamps
 from labkit.records.labs.trash import files_in
 
@@ -30,3 +30,16 @@ def test_a_tree_deeper_than_pythons_stack(tmp_path):
             paths_below(tmp_path)
     finally:
         subprocess.run(["rm", "-r", tmp_path / "d"], check=True)
+
+
+def test_a_copy_has_the_modes_and_the_links_that_stay_in_the_tree(tmp_path):
+    source, target = tmp_path / "source", tmp_path / "target"
+    (source / "bin").mkdir(parents=True)
+    (source / "bin/run").touch(0o755)
+    links = {"near": "bin/run", "far": source / "bin", "here": ".", "up": "here/..", "out": "/"}
+    for name, text in links.items():
+        (source / name).symlink_to(text)
+    assert sorted(map(str, copy_tree(source, target))) == ["out", "up"]
+    copied = {path.name: os.readlink(path) for path in target.iterdir() if path.is_symlink()}
+    assert copied == {"near": "bin/run", "far": "bin", "here": "."}
+    assert is_executable(target / "near")
