@@ -15,6 +15,7 @@ from itertools import count, filterfalse
 from pathlib import Path, PurePosixPath
 
 from labkit.base.files.stored_file import remove_abandoned, replace_file
+from labkit.base.files.trees import is_executable, set_executable
 
 _COMPARED_DIGITS = 16  # the records of course copies and published courses hold no more
 _MAX_TEXT_BYTES = 64 << 20
@@ -122,8 +123,13 @@ class WrittenFiles:
 
     def copy(self, name: str, source: Path) -> bool:
         """Like `write`, with the content of `source`. A script stays executable."""
-        mode = 0o755 if source.stat().st_mode & 0o100 else 0o644
-        return self.write(name, source.read_bytes(), mode=mode)
+        return self.write(name, source.read_bytes(), mode=0o755 if is_executable(source) else 0o644)
+
+    def copy_mode(self, name: str, source: Path) -> None:
+        """Make a file executable exactly if `source` is. A user's link is not followed."""
+        path = self.root / name
+        if path.is_file() and not path.is_symlink():
+            set_executable(path, is_executable(source))
 
     def remove(self, name: str) -> bool:
         """Delete a file and the directories that this empties, or return False for a user's."""

@@ -22,7 +22,7 @@ from labkit.grading.submissions.attempts import Submission
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.grade_options import Options
 from labkit.instructor.gradebook.intake import Job
-from labkit.instructor.gradebook.marks.changes import cause_of
+from labkit.instructor.gradebook.marks.changes import CORRECTED, cause_of
 from labkit.instructor.gradebook.progress_line import ProgressLine
 from labkit.instructor.gradebook.publication import Publisher
 from labkit.instructor.gradebook.record.facts import Checks, Fact, Replay
@@ -103,6 +103,11 @@ class GradingRun:
             solutions=grader.written_solutions(),
             given_code=grader.given_code(),
             solution_code=grader.solution_code(),
+            executables=sorted(
+                f"{edition.edition}/{path}"
+                for edition in (exercise, *exercise.earlier_editions.values())
+                for path in edition.executables
+            ),
         )
 
     def _is_finished(self, job: Job, given: Collection[str]) -> bool:
@@ -111,6 +116,8 @@ class GradingRun:
         if last is None or (not self._options.resume and student in given):
             return False
         if last.result.fingerprint != self._grader.fingerprint(job.submission):
+            return False
+        if last.number < self._directory.record.modes_changed_at:
             return False
         if last.result.status == "not-gradable-here":
             return False  # it may be gradable on another host, or after a fix
@@ -174,9 +181,9 @@ class GradingRun:
         result = replace(result, student=submission.student, fingerprint=fingerprint)
         result = with_details(self._grader, result, submission)
         earlier = self._directory.record.replays(submission.student, job.work)
-        self._directory.add(
-            Replay(work=job.work, result=result, cause=cause_of(result, earlier), notebook=notebook)
-        )
+        has_new_modes = earlier and earlier[-1].number < self._directory.record.modes_changed_at
+        cause = CORRECTED if has_new_modes else cause_of(result, earlier)
+        self._directory.add(Replay(work=job.work, result=result, cause=cause, notebook=notebook))
         self._done += 1
 
     def _show_progress(self, total: int, seconds_left: float) -> None:

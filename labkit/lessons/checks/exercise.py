@@ -40,7 +40,7 @@ from typing import Any
 from labkit.base.dockerapi.quantities import parse_bytes
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.files.text_files import check_keys
-from labkit.base.files.trees import paths_below
+from labkit.base.files.trees import is_executable, paths_below
 from labkit.lessons.checks.checks import Check, load_checks
 from labkit.lessons.checks.fingerprint import graded_content, hint_texts, judged_by
 from labkit.lessons.checks.similarity import is_same_code
@@ -239,13 +239,21 @@ class Exercise:
     @property
     def graded_files(self) -> list[Path]:
         """Return all the exercise's files, except planted solutions and tools' caches."""
+        # A given directory may be a link to one elsewhere, which `paths_below` does not enter.
+        linked = [p for p in self.given_files if not p.resolve().is_relative_to(self.folder)]
         return [
             path
-            for path in paths_below(self.folder)
+            for path in sorted({*paths_below(self.folder), *linked})
             if path.is_file()
             and (parts := path.relative_to(self.folder).parts)[0] != PLANTED
             and _CACHES.isdisjoint(parts)
         ]
+
+    @cached_property
+    def executables(self) -> frozenset[str]:
+        """The relative paths of the given files that are executable. `digest` has no modes."""
+        paths = filter(is_executable, self.given_files)
+        return frozenset(path.relative_to(self.folder).as_posix() for path in paths)
 
     @cached_property
     def digest(self) -> bytes:

@@ -26,6 +26,7 @@ from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
 from labkit.base.files.private_directory import make_private
 from labkit.base.files.stored_file import locked, remove_abandoned, replace_file
 from labkit.base.files.text_files import read_text
+from labkit.base.files.trees import is_executable, set_executable
 from labkit.base.files.written_files import WrittenFiles
 from labkit.base.output.listing import abbreviate
 from labkit.base.output.sanitize import for_terminal
@@ -399,6 +400,9 @@ def _sync_files(course: Course, manifest: Manifest, result: CopyResult) -> None:
     sources = supporting_files(course) | _exercise_files(course)
     files = WrittenFiles(result.folder, manifest.files.items(), ledger=result.folder / _LEDGER)
     files.remove_abandoned()
+    executables = {name for name, source in sources.items() if is_executable(source)}
+    # Only the course's change of a mode is applied, so that the learner's own chmod stays.
+    new_modes = executables.symmetric_difference(manifest.executables)
     for name, source in sources.items():
         content = source.read_bytes()
         if course.replaced and name.startswith("notebooks/") and name.endswith(".md"):
@@ -406,11 +410,14 @@ def _sync_files(course: Course, manifest: Manifest, result: CopyResult) -> None:
             is_written = files.write(name, content)
         else:
             is_written = files.copy(name, source)
+        if name in new_modes:
+            files.copy_mode(name, source)
         revision = digest(content)
         if is_written:
             manifest.files[name] = revision
         elif manifest.files.setdefault(name, "") != revision:
             result.skipped.append(name)
+    manifest.executables = sorted(executables)
     if AGENTS in manifest.files and AGENTS not in sources:  # its instructor has withdrawn it
         files.remove(AGENTS)
         del manifest.files[AGENTS]
@@ -509,12 +516,11 @@ def _keep_earlier(path: Path, document: Mapping[str, Any]) -> Path:
 
 
 def copy_file(source: Path, target: Path) -> None:
-    """Write a whole copy of a file unless it is there. A script stays executable."""
+    """Write a whole copy of a file unless it is there, and make it executable if the file is."""
     content = source.read_bytes()
     if not target.is_file() or target.read_bytes() != content:
         _write(target, content)
-        if source.stat().st_mode & 0o100:
-            target.chmod(0o755)
+    set_executable(target, is_executable(source))
 
 
 def _write(path: Path, content: str | bytes) -> None:

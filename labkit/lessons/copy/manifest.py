@@ -34,6 +34,8 @@ class Manifest:
     notebooks: dict[str, dict[str, str]] = field(default_factory=dict)
     files: dict[str, str] = field(default_factory=dict)
     format: int = FORMAT
+    executables: list[str] = field(default_factory=list)
+    """The files that the course gave as executable, whatever the learner has made of them."""
 
 
 def read_manifest(folder: Path) -> Manifest:
@@ -46,6 +48,7 @@ def read_manifest(folder: Path) -> Manifest:
         version = format_version(stored, FORMAT, folder / MARK, key="format")
         notebooks = {str(name): dict(cells) for name, cells in stored["notebooks"].items()}
         manifest = Manifest(notebooks, dict(stored.get("files", {})), version)
+        manifest.executables = list(stored.get("executables", ()))
         for entry in read_json_lines(folder / _JOURNAL):
             if not (folder / entry["staged"]).exists():
                 manifest.notebooks[entry["name"]] = dict(entry["cells"])
@@ -57,7 +60,10 @@ def read_manifest(folder: Path) -> Manifest:
 
 def write_manifest(folder: Path, manifest: Manifest) -> None:
     """Replace the manifest of the copy in `folder`. Raises OSError."""
-    text = json.dumps(asdict(manifest), indent=1)
+    stored = asdict(manifest)
+    if not manifest.executables:  # so that a published course without scripts stays as it is
+        del stored["executables"]
+    text = json.dumps(stored, indent=1)
     replace_file(folder / MARK, text, mode=0o644)
     (folder / _JOURNAL).unlink(missing_ok=True)
 

@@ -27,7 +27,12 @@ from labkit.records.course.course_config import Course, load_course
 from labkit.records.course.course_copy import MARK, STATE, learner_lab
 from labkit.records.course.course_directory import COURSE_FILE, SOURCE
 from labkit.records.course.editions import HANDOUT, edition_folder
-from labkit.records.course.published_list import LIST_FILE, verified_files, written_hashes
+from labkit.records.course.published_list import (
+    LIST_FILE,
+    read_list,
+    verified_files,
+    written_hashes,
+)
 from labkit.records.course.upgrade_imports import upgrade_file
 
 _MAX_BYTES = 500 << 20
@@ -51,6 +56,7 @@ def update_copy(folder: Path, surface: Surface, *, trust: bool = False) -> CopyR
     # Without an origin, the copy is the published directory itself: a clone, or a zip file's.
     source, trashed = origin or str(folder.resolve()), []
     remote, before = _remote_of_clone(source, surface), _exercise_digests(folder)
+    scripts = _listed_executables(folder)
     record_judging_checks(folder)
     try:
         if origin or remote or (folder / SOURCE / LIST_FILE).exists():
@@ -66,9 +72,41 @@ def update_copy(folder: Path, surface: Surface, *, trust: bool = False) -> CopyR
         reason = "; ".join(filter(None, (error.message, error.hint)))
         surface.err(f"The course was not updated: {for_terminal(reason)}\n")
     after = _exercise_digests(folder)
+    new_modes = _new_modes(scripts, _listed_executables(folder))
     result = copy_course(folder, trashed)
-    result.corrected = [name for name in before if after.get(name, before[name]) != before[name]]
+    result.corrected = [
+        name
+        for name in before
+        if name in after and (after[name] != before[name] or _has_any(folder, name, new_modes))
+    ]
     return result
+
+
+def _listed_executables(folder: Path) -> dict[str, bool]:
+    """Return whether each file of a copy's course was published as executable.
+
+    The modes on the disk would not do: a zip file loses them, and restoring them corrects nothing.
+    """
+    try:
+        names, executables = read_list(folder / SOURCE / LIST_FILE)
+    except (LabkitError, OSError):
+        return {}
+    return {name: name in executables for name in names}
+
+
+def _new_modes(before: dict[str, bool], after: dict[str, bool]) -> list[str]:
+    return [name for name in before if after.get(name, before[name]) != before[name]]
+
+
+def _has_any(folder: Path, exercise: str, names: list[str]) -> bool:
+    """Return whether one of the course's files is in the learner's edition of an exercise."""
+    paths = ((folder / SOURCE / name).resolve() for name in names)
+    return any(path.is_relative_to(_edition(folder, exercise).resolve()) for path in paths)
+
+
+def _edition(folder: Path, exercise: str) -> Path:
+    notebook = folder / "exercises" / exercise / f"{exercise}.ipynb"
+    return edition_folder(folder / SOURCE / "exercises" / exercise, notebook)
 
 
 def _exercise_digests(folder: Path) -> dict[str, str]:
@@ -77,8 +115,7 @@ def _exercise_digests(folder: Path) -> dict[str, str]:
     for checks in sorted((folder / SOURCE).glob("exercises/*/checks.py")):
         name, digest = checks.parent.name, hashlib.sha256()
         with contextlib.suppress(LabkitError, OSError):  # the update repairs a damaged course
-            edition = edition_folder(checks.parent, folder / "exercises" / name / f"{name}.ipynb")
-            for file, path in files_in(edition).items():
+            for file, path in files_in(_edition(folder, name)).items():
                 if not file.startswith(HANDOUT) and path.suffix != ".ipynb":
                     digest.update(os.fsencode(file) + content_hash(_judging_content(path)).encode())
             digests[name] = digest.hexdigest()
@@ -227,6 +264,7 @@ def install_source(source: Path, folder: Path) -> list[str]:
         # In this order, course.toml never names a file that is missing.
         for name in sorted(new, key=lambda name: name == f"{SOURCE}/{COURSE_FILE}"):
             files.copy(name, new[name])
+            files.copy_mode(name, new[name])
         for name in old:
             if name not in new:
                 files.remove(name)

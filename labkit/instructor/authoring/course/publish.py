@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import datetime
 import json
+import os
 import re
 import shutil
 import tempfile
@@ -20,6 +21,7 @@ from tokenize import TokenError
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.files.stored_file import locked, replace_file
 from labkit.base.files.text_files import read_text
+from labkit.base.files.trees import is_executable
 from labkit.base.files.written_files import WrittenFiles
 from labkit.instructor.authoring.course.released_ids import record_ids
 from labkit.instructor.authoring.exercise.editions import (
@@ -180,6 +182,7 @@ def publish_changes(course: Course, out: Path, *, dry_run: bool = False) -> list
         for name in changed:
             if name in files:
                 published.copy(name, files[name])
+                published.copy_mode(name, files[name])
             else:
                 published.remove(name)
         new = {name: digest(path.read_bytes()) for name, path in files.items()}
@@ -216,11 +219,17 @@ def _write_edition(course: Course, root: Path) -> dict[str, str]:
 def _changed_files(published: WrittenFiles, old: Iterable[str], new: dict[str, Path]) -> list[str]:
     """Return what to write or remove. Raises Conflict if that would lose a file made by hand."""
     out, changed = published.root, []
+    # On a drive of Windows, every file looks executable.
+    has_modes = not os.access(out / PUBLISHED_RECORD, os.X_OK)
     for name in sorted({*old, *new}):
         path = out / name
-        if published.holds(name, new[name].read_bytes()) if name in new else not path.exists():
+        is_current = name in new and published.holds(name, new[name].read_bytes())
+        if is_current and (not has_modes or is_executable(path) == is_executable(new[name])):
             continue
-        if not published.is_replaceable(name) or out.resolve() not in path.resolve().parents:
+        if name not in new and not path.exists():
+            continue
+        is_ours = is_current or published.is_replaceable(name)
+        if not is_ours or out.resolve() not in path.resolve().parents:
             raise Conflict(
                 f"cannot publish: {path} is not as labkit wrote it, and would be overwritten",
                 hint="make the change in the course itself, then delete that file",

@@ -47,6 +47,7 @@ def validation_warning(lab: LabPaths, exercise: Exercise) -> str:
 
 def _version(exercise: Exercise) -> str:
     lists = json.dumps(read_variant_lists(exercise.folder))
+    lists += "".join(map(ascii, sorted(exercise.executables)))
     return hashlib.sha256(exercise.digest + lists.encode()).hexdigest()
 
 

@@ -35,6 +35,11 @@ class Checks(Fact):
     """The solution's written answers, by the ID of the question."""
     given_code: str = ""
     solution_code: list[str] = field(default_factory=list)
+    executables: list[str] | None = None
+    """The given files that are executable, as EDITION/PATH, or None if that was not recorded.
+
+    They are no part of `conditions`, so a mark that was given without this record stays current.
+    """
 
 
 @dataclass(frozen=True, kw_only=True)

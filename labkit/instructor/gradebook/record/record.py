@@ -31,6 +31,8 @@ class Record:
         self.of_class: list[Fact] = []
         """The facts that are about no single student."""
         self.checks, self.deadline = Checks(), Deadline()
+        self.modes_changed_at = 0
+        """The number of the last fact in which a given file has another mode."""
         self.class_list, self.rules = ClassList(""), Rules("")
         self.uploads: dict[str, list[Upload]] = {}
         self.reversed: set[int] = set()
@@ -45,6 +47,8 @@ class Record:
         (self.of_class if name is None else self._by_name[name]).append(fact)
         match fact:
             case Checks():
+                if self.checks.executables not in (None, fact.executables):
+                    self.modes_changed_at = fact.number
                 self.checks = fact
             case Deadline():
                 self.deadline = fact

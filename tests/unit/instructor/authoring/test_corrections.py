@@ -1,12 +1,14 @@
 """A mistake is corrected in mid-term: publishing, the student's update, grading and the review."""
 
 import json
+import re
 import subprocess
 import zipfile
 from pathlib import Path
 
 import pytest
 
+from labkit.base.files.trees import is_executable
 from labkit.base.lab.lab_files import HOME
 from labkit.base.lab.paths import LabPaths
 from labkit.grading.review_reason import ReasonKind
@@ -23,6 +25,7 @@ from labkit.instructor.gradebook.result_details import answered_levels
 from labkit.instructor.gradebook.review_server import ReviewServer
 from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills.variants import find_offer
+from labkit.records.course.course_copy import MARK
 from labkit.records.course.course_location import exercise_files
 from labkit.records.course.judged_by import JudgedBy
 from labkit.records.course.notebook_file import notebook_cell, parse_notebook
@@ -197,6 +200,62 @@ def test_the_students_update_names_the_corrected_exercise_once(room):
     publish(room)
     assert f"the exercise {tiny.NAME} was corrected" in update(room)
     assert "corrected" not in update(room)
+
+
+def give(room, *names):
+    """Add scripts that are not executable to the exercise's files."""
+    settings = room.exercise / "exercise.toml"
+    settings.write_text(toml_lines(files=list(names)) + settings.read_text())
+    for name in names:
+        (room.exercise / name).write_text("#!/bin/sh\n")
+    return [room.exercise / name for name in names]
+
+
+def test_a_new_mode_reaches_the_student_and_their_own_stays(room):
+    scripts = give(room, "run.sh", "own.sh")
+    published, copied = (Path(top, "exercises", tiny.NAME) for top in ("../out", "../copy"))
+    assert publish(room) == 0, room.out + room.err
+    update(room)
+    (copied / "own.sh").chmod(0o755)
+    for mode in (0o755, 0o644):
+        scripts[0].chmod(mode)
+        publish(room)
+        assert f"the exercise {tiny.NAME} was corrected" in update(room)
+        modes = [path.stat().st_mode & 0o777 for path in Path("..").rglob("run.sh")]
+        assert set(modes) == {mode}
+        assert is_executable(copied / "own.sh")
+    assert not is_executable(published / "own.sh")
+
+
+def test_restoring_the_modes_that_a_copy_has_lost_is_no_correction(room):
+    give(room, "run.sh")[0].chmod(0o755)
+    publish(room)
+    update(room)
+    scripts = list(Path("../copy").rglob("run.sh"))
+    for script in scripts:
+        script.chmod(0o644)
+    manifest = json.loads(Path("../copy", MARK).read_text())
+    del manifest["executables"]  # as an earlier release wrote it
+    Path("../copy", MARK).write_text(json.dumps(manifest))
+    assert "corrected" not in update(room)
+    assert all(map(is_executable, scripts))
+
+
+def test_a_new_mode_is_graded_again_but_not_one_that_was_never_recorded(room):
+    script = room.exercise / "run.sh"
+    script.touch(0o755)
+    room.hand_in("ada")
+    room.grade()
+    record = Path("grades/grader/record.jsonl")
+    record.write_text(re.sub(r', ?"executables": ?\["/run.sh"\]', "", record.read_text()))
+    assert GradeDirectory(Path("grades")).record.checks.executables is None
+    room.grade()
+    assert "1 of 1 are graded already" in room.out
+    script.chmod(0o644)
+    room.grade()
+    assert "graded already" not in room.out
+    room.grade()
+    assert "1 of 1 are graded already" in room.out
 
 
 def test_a_new_edition_is_no_correction_of_the_one_that_a_student_has(room, till):
