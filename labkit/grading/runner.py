@@ -65,6 +65,7 @@ from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.grading.submissions.receipt import Receipt
 from labkit.grading.submissions.upgrade import Provenance
+from labkit.grading.submissions.uploads import EXERCISE_LIMITS
 from labkit.grading.submissions.variants import variant_files
 from labkit.grading.submissions.written import WrittenAnswer, written_answers, written_solutions
 from labkit.grading.two_runs import GradedRun, SecondRun, choose_result, plan_second_run
@@ -272,7 +273,10 @@ class Grader:
         """Return the cells that a student wrote, and the editable text files that they changed."""
         exercise = self.exercise.for_notebook(submission.notebook)
         texts = list(exercise.own_code(submission.notebook)) if submission.notebook else []
+        room = EXERCISE_LIMITS.size  # a project's vendored code would swamp the comparison
         for file in submission.attachments:
+            if (room := room - len(file.data)) < 0:
+                break
             is_new = not os.path.exists(exercise.folder / file.path)
             is_work = is_new or exercise.is_edited(file.path, file.data)
             if exercise.is_editable(file.path) and is_work and b"\0" not in file.data:

@@ -2,6 +2,7 @@
 
 import re
 from importlib import import_module
+from operator import attrgetter
 from pathlib import Path
 
 MANUAL = Path(__file__).parents[2] / "docs/differences.md"
@@ -37,11 +38,12 @@ ROWS = {
     "a notebook": "records.course.notebook_file:MAX_NOTEBOOK_BYTES",
     "the values": "records.course.answers:MAX_BYTES",
     "the pictures": "grading.submissions.written:_MAX_PICTURE_BYTES",
-    "the other files": "grading.submissions.uploads:MAX_ATTACHMENTS :MAX_ATTACHED_BYTES",
+    "the other files": "grading.submissions.uploads:EXERCISE_LIMITS.files :EXERCISE_LIMITS.size",
     "an archive of": "grading.submissions.archives:MAX_FILES :MAX_UNPACKED_BYTES :_MAX_DEPTH",
     "a roster": "instructor.gradebook.lms.sheet:_MAX_BYTES",
     "a published course": "lessons.copy.origin:_MAX_BYTES",
-    "a project": "practice.project.check:_MAX_PROJECT_BYTES practice.project.runner:COMMAND_S",
+    "a project": """grading.submissions.uploads:PROJECT_LIMITS.size :PROJECT_LIMITS.files
+        practice.project.runner:COMMAND_S""",
 }
 
 
@@ -50,7 +52,7 @@ def constants(names):
     for entry in names.split():
         path, _, name = entry.partition(":")
         module = import_module(f"labkit.{path}") if path else module
-        yield getattr(module, name)
+        yield attrgetter(name)(module)
 
 
 def numbers(text):

@@ -12,7 +12,7 @@ import struct
 import sys
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import Any, cast
@@ -234,7 +234,7 @@ class LabFactory(BaseLabFactory):
         if attachments:
             staging = mountpoint.with_suffix(_STAGING)
             _write_attachments(staging, attachments)
-            plan.copies.append([str(staging), plan.cwd])  # last, to replace the editable files
+            plan = replace(plan, work=str(staging))
 
         with open(log, "wb", buffering=0) as sink:
             child, control, session = self._zygote.sandbox(
@@ -309,8 +309,11 @@ class LabFactory(BaseLabFactory):
 def _write_attachments(folder: Path, attachments: Sequence[Attachment]) -> None:
     with extracting_to(folder) as extractor:
         for attachment in attachments:
-            mode = 0o755 if attachment.is_executable else 0o644
-            extractor.write(attachment.path, attachment.data, mode)
+            if attachment.is_link:
+                extractor.symlink(attachment.path, os.fsdecode(attachment.data))
+            else:
+                mode = 0o755 if attachment.is_executable else 0o644
+                extractor.write(attachment.path, attachment.data, mode)
 
 
 def _system_binds() -> tuple[list[list[Any]], list[list[str]]]:

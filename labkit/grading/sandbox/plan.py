@@ -40,3 +40,5 @@ class Plan:
     shell_limits: dict[str, int] = field(default_factory=dict)
     daemon: bool = True
     writable_images: str = ""
+    work: str = ""
+    """A directory on the machine with the student's files, which are copied over the `copies`."""

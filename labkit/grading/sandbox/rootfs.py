@@ -6,6 +6,7 @@ import os
 import shutil
 from pathlib import Path
 
+from labkit.base.files.trees import copy_tree, is_executable
 from labkit.base.linux import syscalls as sc
 from labkit.grading.sandbox.plan import LAB_HOME, LAB_IMAGES, STUDENT_HOME, Plan
 
@@ -37,7 +38,9 @@ def build_root(plan: Plan) -> None:
         _bind(source, root + target, readonly=readonly)
     os.makedirs(root + plan.cwd, exist_ok=True)
     for source, target in plan.copies:
-        _copy(source, root + target)
+        _copy_given(Path(source), Path(root + target))
+    if plan.work:
+        _copy_work(plan.work, root + plan.cwd)
     if plan.writable_images:
         _bind(plan.writable_images, root + LAB_IMAGES, readonly=False)
     for path, text in plan.files:
@@ -127,12 +130,27 @@ def _tmpfs(target: str, size: int, mode: str, owner: int) -> None:
         os.chown(target, owner, owner)
 
 
-def _copy(source: str, target: str) -> None:
-    if os.path.isdir(source):
-        shutil.copytree(source, target, symlinks=True, dirs_exist_ok=True)
-    else:
-        os.makedirs(os.path.dirname(target), exist_ok=True)
-        shutil.copyfile(source, target, follow_symlinks=False)
+def _copy_given(source: Path, target: Path) -> None:
+    """Copy one of the exercise's files. A link that leaves it becomes a copy, as in a release."""
+    if source.is_dir():
+        for link in copy_tree(source, target):
+            _copy_given(source / link, target / link)
+    elif source.is_file():
+        shutil.copyfile(source, target)
+        target.chmod(0o755 if is_executable(source) else 0o644)
+
+
+def _copy_work(source: str, target: str) -> None:
+    """Copy the student's files and links. One that has a given file's name replaces it."""
+
+    def make_room(parent: str, names: list[str]) -> list[str]:
+        for name in names:
+            path = Path(target, os.path.relpath(parent, source), name)
+            if path.is_file():
+                path.unlink()
+        return []
+
+    shutil.copytree(source, target, symlinks=True, ignore=make_room, dirs_exist_ok=True)
 
 
 def _chown_tree(top: str, owner: int, *, below: str = "") -> None:

@@ -10,7 +10,8 @@ from zipfile import ZipFile
 from labkit.base.errors import InvalidParameter
 from labkit.grading.submissions.file_kinds import ARCHIVE_SUFFIX
 from labkit.grading.submissions.tar_files import MAX_FILES, MAX_UNPACKED_BYTES
-from labkit.grading.submissions.uploads import Upload, list_entries, open_archive
+from labkit.grading.submissions.uploads import PROJECT_LIMITS, Upload, list_entries, open_archive
+from labkit.records.course.notebook_file import MAX_NOTEBOOK_BYTES
 
 _MAX_DEPTH = 3
 
@@ -26,24 +27,27 @@ class _Budget:
 class _Opener:
     """A cache of the archive last used at each depth, so that a class is never all in memory."""
 
-    def __init__(self) -> None:
+    def __init__(self, limit: int) -> None:
+        self._limit = limit
         self._open: dict[int, tuple[Upload, ZipFile]] = {}
 
     def open(self, archive: Upload, depth: int) -> ZipFile:
         cached = self._open.get(depth)
         if cached is None or cached[0] is not archive:
-            source = archive.path or archive.read()
+            read = archive.read if archive.is_link else partial(archive.content, self._limit)
+            source = archive.path or read()
             cached = self._open[depth] = archive, open_archive(source, archive.parts[-1])
         return cached[1]
 
 
-def expand_archives(uploads: Iterable[Upload], *, every: bool = False) -> list[Upload]:
+def expand_archives(uploads: Iterable[Upload], *, is_project: bool = False) -> list[Upload]:
     """Return `uploads`, with each archive that holds a notebook followed by its entries.
 
-    With `every`, all archives are expanded. An archive that is damaged or too large gets one
-    unreadable notebook, which gives the reason.
+    For a project, all archives are expanded, and one within another may be as large as a project.
+    An archive that is damaged or too large gets one unreadable notebook, which gives the reason.
     """
-    opener, expanded = _Opener(), []
+    opener = _Opener(MAX_NOTEBOOK_BYTES + (PROJECT_LIMITS.size if is_project else 0))
+    expanded = []
     for upload in uploads:
         expanded.append(upload)
         if upload.is_archive:
@@ -51,7 +55,7 @@ def expand_archives(uploads: Iterable[Upload], *, every: bool = False) -> list[U
                 entries = list(_entries(upload, opener, _Budget(), 1))
             except InvalidParameter as error:
                 entries = [_unreadable(upload, error)]
-            if every or any(entry.is_notebook for entry in entries) or len(upload.parts) == 1:
+            if is_project or any(entry.is_notebook for entry in entries) or len(upload.parts) == 1:
                 expanded += entries
     return expanded
 

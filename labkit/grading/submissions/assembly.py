@@ -30,7 +30,7 @@ from labkit.grading.submissions.receipt import (
     Receipt,
 )
 from labkit.grading.submissions.students import COURSE_FOLDERS, StudentFiles, candidate_files
-from labkit.grading.submissions.uploads import Upload, names_of, read_attachments
+from labkit.grading.submissions.uploads import Upload, file_limits, names_of, read_attachments
 from labkit.grading.submissions.variants import saved_variants
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.solution_calls import solution_call
@@ -104,7 +104,8 @@ def _with_files(
     """Add the files beside the notebook. Also return why the replay lacks any of the student's."""
     submission = _with_variants(_with_records(submission, beside))
     given = {path: upload for path, upload in sorted(beside.items()) if exercise.provides(path)}
-    attached = read_attachments({path: beside[path] for path in beside if path not in given})
+    own = {path: upload for path, upload in beside.items() if path not in given}
+    attached = read_attachments(own, file_limits(exercise))
     attachments = tuple(_with_mode(file, submission.receipt, exercise) for file in attached.files)
     doubts = (*submission.doubts, *_file_doubts(attached.problems))
     # The solution calls labkit's solver itself, so a copy of it would be listed twice.
@@ -212,6 +213,8 @@ def _solution_calls(
 
 def _with_mode(file: Attachment, receipt: Receipt | None, exercise: Exercise) -> Attachment:
     """Restore the executable bit, which Windows and some unpackers drop."""
+    if file.is_link:
+        return file
     if receipt is not None and receipt.executables is not None:
         was_executable = file.path in receipt.executables
     elif os.path.isfile(exercise.folder / file.path):

@@ -95,9 +95,18 @@ class Submission:
             return False
         edition = exercise.for_notebook(self.notebook)
         return not any(
-            edition.is_editable(file.path) and edition.is_edited(file.path, file.data)
+            edition.is_editable(file.path)
+            and (edition.is_edited(file.path, file.data) or self._has_new_mode(file, edition))
             for file in self.attachments
         )
+
+    def _has_new_mode(self, file: Attachment, exercise: Exercise) -> bool:
+        """Return whether a given file's mode was changed. Only a receipt's modes are reliable."""
+        if self.receipt is None or self.receipt.executables is None:
+            return False
+        is_executable = file.path in self.receipt.executables
+        is_given = (exercise.folder / file.path).is_file()
+        return is_given and is_executable != (file.path in exercise.executables)
 
 
 class _Rank(NamedTuple):

@@ -44,7 +44,7 @@ def read_download(source: Path, exercise: Exercise) -> Download:
 
     Raises InvalidParameter if `source` is neither, or has no submission.
     """
-    uploads = expand_archives(_list(source), every=exercise.files_only)
+    uploads = expand_archives(_list(source), is_project=exercise.files_only)
     students = attribute_files(uploads, exercise)
     if not students:
         files = [upload for upload in uploads if not upload.is_folder]

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from labkit.base.files.trees import copy_tree
 from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.editions import HANDOUT
 
@@ -28,7 +29,8 @@ def original_exercise(folder: Path) -> Iterator[Exercise]:
 def _without_answers(exercise: Exercise, scratch: Path) -> Exercise:
     # Some platforms drop hidden directories, and the original with them.
     ignore = shutil.ignore_patterns("__pycache__", ".ipynb_checkpoints", ".git", ".venv")
-    folder = shutil.copytree(exercise.folder, scratch / exercise.name, symlinks=True, ignore=ignore)
+    folder = scratch / exercise.name
+    copy_tree(exercise.folder, folder, ignore)
     cells = [
         {
             "cell_type": cell.kind,
@@ -42,6 +44,6 @@ def _without_answers(exercise: Exercise, scratch: Path) -> Exercise:
         if cell.grade_id or cell.tags or not cell.is_code
     ]
     notebook = folder / exercise.notebook_path.name
-    notebook.unlink()
+    notebook.unlink(missing_ok=True)
     notebook.write_text(json.dumps({"cells": cells}), encoding="utf-8")
     return Exercise.load(folder)

@@ -9,7 +9,7 @@ import time
 import zipfile
 from typing import IO
 
-MAX_FILES = 100_000
+MAX_FILES = 200_000
 MAX_UNPACKED_BYTES = 2 << 30
 _MAX_HEADER_BYTES = 1 << 20
 _ZIP_TIMES = (315_619_200, 1 << 32)
@@ -51,6 +51,8 @@ def repack(source: IO[bytes], target: IO[bytes]) -> None:
             with out.open(_entry(member), "w") as entry:
                 if member.isreg() and (content := tar.extractfile(member)):
                     shutil.copyfileobj(content, entry)
+                elif member.issym():  # a zip file has the target as the content
+                    entry.write(member.linkname.encode(errors="surrogateescape"))
 
 
 def _entry(member: tarfile.TarInfo) -> zipfile.ZipInfo:

@@ -9,7 +9,7 @@ import tempfile
 import unicodedata
 import weakref
 import zipfile
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -18,7 +18,7 @@ from pathlib import Path, PurePosixPath
 from typing import IO
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.files.trees import walk_tree
+from labkit.base.files.trees import is_inner_link, walk_tree
 from labkit.grading.submissions.file_kinds import (
     ARCHIVE_SUFFIX,
     CLOSED_ARCHIVES,
@@ -29,6 +29,7 @@ from labkit.grading.submissions.file_kinds import (
 )
 from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.tar_files import MAX_FILES, is_tar, repack
+from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.notebook_file import (
     MAX_NOTEBOOK_BYTES,
     Attachment,
@@ -37,8 +38,28 @@ from labkit.records.course.notebook_file import (
 
 _UTF8_FLAG = 0x800
 _MAX_NAMES = 5
-MAX_ATTACHMENTS = 1000
-MAX_ATTACHED_BYTES = 8 << 20
+_MAX_TARGET_BYTES = 4096
+
+
+@dataclass(frozen=True)
+class FileLimits:
+    """The number and the total size of the files that a replay gets beside its notebook."""
+
+    files: int
+    size: int
+
+    def __str__(self) -> str:
+        return f"{self.files:,} files or {self.size >> 20} MiB"
+
+
+EXERCISE_LIMITS = FileLimits(1000, 8 << 20)
+PROJECT_LIMITS = FileLimits(128_000, 500 << 20)
+"""Those of a milestone's check, which counts each file as at least 4 KiB."""
+
+
+def file_limits(exercise: Exercise) -> FileLimits:
+    """Return the limits of an exercise's hand-in, for packing it and for reading it."""
+    return PROJECT_LIMITS if exercise.files_only else EXERCISE_LIMITS
 
 
 @dataclass(frozen=True)
@@ -57,6 +78,8 @@ class Upload:
     """Its path in the download. It stays when `parts` is rewritten in a student's own terms."""
     has_cells: bool = False
     """Whether its content begins like a notebook's."""
+    read_up_to: Callable[[int], bytes] | None = None
+    """Like `read`, but with another limit than a notebook's, and for a link its target."""
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "source", self.source or self.parts)
@@ -84,6 +107,14 @@ class Upload:
     @property
     def is_folder(self) -> bool:
         return stat.S_ISDIR(self.mode)
+
+    @property
+    def is_link(self) -> bool:
+        return stat.S_ISLNK(self.mode)
+
+    def content(self, limit: int) -> bytes:
+        """Return at most `limit` bytes of a file, or a link's target. Raises InvalidParameter."""
+        return self.read_up_to(limit) if self.read_up_to else self.read()
 
     @property
     def is_hidden(self) -> bool:
@@ -129,7 +160,14 @@ def list_folder(source: Path) -> Iterator[Upload]:
             partial(read_file, path),
             path if is_regular else None,
             has_cells=is_regular and _has_cells(partial(io.FileIO, path)),
+            read_up_to=partial(_read_path, path),
         )
+
+
+def _read_path(path: Path, limit: int) -> bytes:
+    with suppress(OSError):  # it is no link
+        return os.fsencode(os.readlink(path))
+    return read_file(path, limit=limit)
 
 
 def _walk(source: Path) -> Iterator[Path]:
@@ -193,9 +231,15 @@ def list_entries(archive: Callable[[], zipfile.ZipFile], label: str) -> Iterator
             when = 0.0
         mode = stat.S_IFDIR if name.endswith("/") else entry.external_attr >> 16
         if parts and not is_litter(parts):
-            read = partial(_read_entry, archive, entry)
-            has_cells = _has_cells(partial(opened.open, entry))
-            yield Upload(_normalize(parts), when, mode, entry.file_size, read, has_cells=has_cells)
+            yield Upload(
+                _normalize(parts),
+                when,
+                mode,
+                entry.file_size,
+                partial(_read_regular_entry, archive, entry),
+                has_cells=_has_cells(partial(opened.open, entry)),
+                read_up_to=partial(_read_entry, archive, entry),
+            )
 
 
 @dataclass
@@ -207,32 +251,46 @@ class Attached:
     problems: list[str] = field(default_factory=list)
 
 
-def read_attachments(files: Mapping[str, Upload]) -> Attached:
+def read_attachments(files: Mapping[str, Upload], limits: FileLimits) -> Attached:
     """Read files by their paths, up to the limits: the smallest first, and documents last."""
     attached, too_large = Attached(), []
-    remaining = MAX_ATTACHED_BYTES
-    limit = f"{MAX_ATTACHMENTS} files or {MAX_ATTACHED_BYTES >> 20} MiB"
+    remaining = limits.size
+    directories = {str(parent) for path in files for parent in PurePosixPath(path).parents}
     for path in sorted(files, key=lambda path: (files[path].is_document, files[path].size, path)):
         upload = files[path]
-        if upload.size > remaining or len(attached.files) == MAX_ATTACHMENTS:
-            attached.left_out[path] = f"a replay gets no more than {limit}"
+        if upload.size > remaining or len(attached.files) == limits.files:
+            attached.left_out[path] = f"a replay gets no more than {limits}"
             if not upload.is_document:
                 too_large.append(path)
             continue
         try:
-            data = upload.read()
+            data = (
+                _link_target(path, upload, directories)
+                if upload.is_link
+                else upload.content(limits.size)
+            )
         except InvalidParameter as error:
             attached.left_out[path] = error.message
             attached.problems.append(f"the notebook runs without {path}: {error.message}")
             continue
         remaining -= len(data)
-        attached.files.append(Attachment(path, data, bool(upload.mode & stat.S_IXUSR)))
+        is_executable = bool(upload.mode & stat.S_IXUSR) and not upload.is_link
+        attached.files.append(Attachment(path, data, is_executable, upload.is_link))
     if too_large:
         attached.problems.append(
-            f"more than {limit} came with the notebook, which runs without {len(too_large)} of "
+            f"more than {limits} came with the notebook, which runs without {len(too_large)} of "
             f"them, such as {too_large[-1]}"
         )
     return attached
+
+
+def _link_target(path: str, link: Upload, directories: Container[str]) -> bytes:
+    """Return a link's target. Raises InvalidParameter unless it stays among the student's files."""
+    if link.size <= _MAX_TARGET_BYTES and path not in directories:
+        target = unicodedata.normalize("NFC", os.fsdecode(link.content(_MAX_TARGET_BYTES)))
+        if is_inner_link(path, target):
+            return os.fsencode(target)
+    raise InvalidParameter("it is a symbolic link that may lead out of the notebook's directory")
 
 
 def _entry_name(entry: zipfile.ZipInfo) -> str:
@@ -243,17 +301,23 @@ def _entry_name(entry: zipfile.ZipInfo) -> str:
     return entry.filename
 
 
-def _read_entry(archive: Callable[[], zipfile.ZipFile], entry: zipfile.ZipInfo) -> bytes:
-    """Read an archive entry up to the size limit, without trusting its declared size."""
+def _read_regular_entry(archive: Callable[[], zipfile.ZipFile], entry: zipfile.ZipInfo) -> bytes:
     if stat.S_ISLNK(entry.external_attr >> 16):
         raise InvalidParameter(f"cannot read {entry.filename}: it is a link, or no regular file")
+    return _read_entry(archive, entry, MAX_NOTEBOOK_BYTES)
+
+
+def _read_entry(
+    archive: Callable[[], zipfile.ZipFile], entry: zipfile.ZipInfo, limit: int
+) -> bytes:
+    """Read an archive entry up to `limit` bytes, without trusting its declared size."""
     try:
         with archive().open(entry) as file:
-            data = file.read(MAX_NOTEBOOK_BYTES + 1)
+            data = file.read(limit + 1)
     except Exception as error:  # each archive format raises its own exceptions
         raise InvalidParameter(f"cannot unpack {entry.filename}: {error}") from error
-    if len(data) > MAX_NOTEBOOK_BYTES:
-        raise InvalidParameter(f"{entry.filename} is larger than {MAX_NOTEBOOK_BYTES >> 20} MiB")
+    if len(data) > limit:
+        raise InvalidParameter(f"{entry.filename} is larger than {limit >> 20} MiB")
     return data
 
 

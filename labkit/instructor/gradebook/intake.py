@@ -14,7 +14,7 @@ from labkit.instructor.gradebook.marks.students import Uploader, assign
 from labkit.instructor.gradebook.record.contents import Contents, work_digest
 from labkit.instructor.gradebook.record.facts import ClassList, Fact, Status, UngradedFile, Upload
 from labkit.instructor.gradebook.record.record import Record
-from labkit.instructor.gradebook.upgrade import earlier_work_digest
+from labkit.instructor.gradebook.upgrade import earlier_work_digests
 from labkit.lessons.checks.exercise import Exercise
 
 
@@ -84,8 +84,8 @@ def _upload(
     submission: Submission, exercise: Exercise, known: Sequence[Upload], contents: Contents
 ) -> Upload:
     work = work_digest(submission)
-    if (earlier := earlier_work_digest(submission)) in {upload.work for upload in known}:
-        work = earlier
+    earlier = earlier_work_digests(submission)
+    work = next((upload.work for upload in known if upload.work in earlier), work)
     problem = submission.unreadable if submission.notebook is None else ""
     if submission.notebook is not None and submission.is_blank(exercise):
         problem = "no code was written"

@@ -32,7 +32,7 @@ from labkit.instructor.gradebook.marks.changes import CORRECTED
 from labkit.instructor.gradebook.marks.grade import Grade
 from labkit.instructor.gradebook.marks.marking import Marks
 from labkit.instructor.gradebook.record import facts
-from labkit.instructor.gradebook.record.contents import Contents
+from labkit.instructor.gradebook.record.contents import Contents, work_digest
 from labkit.instructor.gradebook.record.facts import Action, Basis, Fact
 from labkit.instructor.gradebook.record.record_file import RECORD_FILE, RecordFile
 from labkit.records.course.judged_by import JudgedBy
@@ -81,13 +81,17 @@ def upgrade_directory(out: Path, contents: Contents) -> None:
         draft.rename(record)
 
 
-def earlier_work_digest(submission: Submission) -> str:
-    """Return the digest by which 0.10.0 knew this work, which left out some of the files."""
+def earlier_work_digests(submission: Submission) -> set[str]:
+    """Return the digests by which earlier releases knew this work.
+
+    They left out its links, and 0.10.0 also some of its files.
+    """
+    files = tuple(file for file in submission.attachments if not file.is_link)
     digest = hashlib.sha256(submission.data)
-    for file in submission.attachments:
+    for file in files:
         if not re.search(r"(?i)\.(pdf|ipynb)\Z|(\A|/)\.[^/]*/", file.path):
             digest.update(file.data)
-    return digest.hexdigest()
+    return {digest.hexdigest(), work_digest(replace(submission, attachments=files))}
 
 
 def _write_record(out: Path, target: Path, contents: Contents) -> None:

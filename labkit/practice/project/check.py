@@ -3,20 +3,19 @@
 from __future__ import annotations
 
 import os
-import shutil
 import sys
 from collections.abc import Callable
 from contextlib import closing, suppress
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, NotFound, SystemFailure
-from labkit.base.files.trees import check_depth
+from labkit.base.files.trees import check_depth, copy_tree
 from labkit.client.selection import Selection
 from labkit.grading.sandbox.work_directory import WorkFolder
+from labkit.grading.submissions.uploads import PROJECT_LIMITS
 from labkit.practice.project.findings import Findings, judge
 from labkit.practice.project.milestones import Milestone
 
-_MAX_PROJECT_BYTES = 500 << 20
 _NOT_COPIED = {".git", ".venv", "venv", ".ipynb_checkpoints"}
 _Notify = Callable[[str], None]
 
@@ -78,9 +77,9 @@ def _copy_project(source: Path, target: Path, notify: _Notify) -> None:
             else:
                 notify(f"The check cannot read {path}, and runs without it.")
                 skipped.add(name)
-        if size > _MAX_PROJECT_BYTES:
+        if size > PROJECT_LIMITS.size:
             raise InvalidParameter(
-                f"cannot check {source}: it holds more than {_MAX_PROJECT_BYTES >> 20} MiB",
+                f"cannot check {source}: it holds more than {PROJECT_LIMITS.size >> 20} MiB",
                 hint="move what the build does not need out of it",
             )
         return skipped
@@ -88,7 +87,8 @@ def _copy_project(source: Path, target: Path, notify: _Notify) -> None:
     if target.is_relative_to(source.resolve()):
         raise InvalidParameter(f"{source} is no project", hint="name the project's own directory")
     try:
-        shutil.copytree(source, target, symlinks=True, ignore=left_out)
+        for link in copy_tree(source, target, left_out):
+            notify(f"{source / link} is a link out of the project, so the check runs without it.")
     except OSError as error:
         raise SystemFailure(
             f"cannot copy {source} for the check: {str(error)[-300:]}",

@@ -103,7 +103,8 @@ def catch_up(
             path = directory / name
             latest = max(index for index, step in enumerate(steps) if name in step)
             if files.is_replaceable(name) and not _has_counterpart(path, data):
-                if not files.holds(name, data) and files.write(name, data):
+                mode = 0o755 if data.startswith(b"#!") else 0o644  # a wheel may have lost it
+                if not files.holds(name, data) and files.write(name, data, mode=mode):
                     written.append(name)
             elif latest and latest not in passed:
                 kept.append(name)

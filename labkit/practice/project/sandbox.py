@@ -99,8 +99,8 @@ def _fingerprint(directory: Path) -> str:
         for path in (Path(parent, name) for name in sorted(names)):
             if path.suffix not in _NOT_BUILT:
                 status = path.lstat()
-                entry = path.relative_to(directory), status.st_size, status.st_mtime_ns
-                digest.update(repr(entry).encode())
+                state = status.st_size, status.st_mtime_ns, status.st_mode
+                digest.update(repr((path.relative_to(directory), state)).encode())
     return digest.hexdigest()
 
 

@@ -309,3 +309,6 @@ class Attachment:
     path: str
     data: bytes = field(repr=False)
     is_executable: bool = False
+    # The fingerprints of stored marks include the `repr`.
+    is_link: bool = field(default=False, repr=False)
+    """Whether it is a symbolic link, whose target is `data`."""

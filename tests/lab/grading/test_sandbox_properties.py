@@ -87,7 +87,7 @@ PROPERTIES = {
         "os.getcwd() == os.environ['PWD'] == '/student/07-answers'"
     ),
     "it has the given files, and no checks": (
-        "sorted(os.listdir()) == ['app', 'data.txt'] and can_write('data.txt')"
+        "sorted(os.listdir()) == ['app', 'count.sh', 'data.txt'] and can_write('data.txt')"
     ),
     "the student's files replace given ones": "Path('app/main.py').read_text() == 'edited'",
 }
@@ -116,12 +116,21 @@ def exercise(tmp_path_factory):
     (folder / "app").mkdir()
     for name in ("app/main.py", "data.txt"):
         (folder / name).write_text("given")
+    (folder / "count.sh").write_text("#!/bin/sh\necho 1\n")
+    (folder / "count.sh").chmod(0o755)
+    (folder / "app/old.py").write_text("given")
+    (folder.parent / "shared.txt").write_text("shared")
+    (folder / "app/shared.txt").symlink_to("../../shared.txt")
     return replace(Exercise.load(folder), lab=True)
 
 
 @pytest.fixture(scope="module")
 def lab(labs, exercise):
-    with closing(labs.open(exercise, attachments=[Attachment("app/main.py", b"edited")])) as opened:
+    files = [
+        Attachment("app/main.py", b"edited"),
+        Attachment("app/old.py", b"main.py", is_link=True),
+    ]
+    with closing(labs.open(exercise, attachments=files)) as opened:
         opened.wait_ready()
         run(opened, PRELUDE)
         yield opened
@@ -142,6 +151,15 @@ def have_ended(pids):
 @pytest.mark.parametrize("condition", PROPERTIES.values(), ids=PROPERTIES)
 def test_a_notebook_is_confined(lab, condition):
     assert run(lab, f"print({condition})") == "True"
+
+
+def test_the_files_have_their_modes_and_links(lab):
+    assert run(lab, "print(subprocess.getoutput('./count.sh'))") == "1"
+    assert (
+        run(lab, "print(os.readlink('app/old.py'), Path('app/old.py').read_text())")
+        == "main.py edited"
+    )
+    assert run(lab, "print(Path('app/shared.txt').read_text())") == "shared"
 
 
 def test_a_command_runs_and_is_reported_to_the_grader(lab):

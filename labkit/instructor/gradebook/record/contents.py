@@ -10,7 +10,7 @@ import json
 from collections.abc import Sequence
 from dataclasses import asdict
 from pathlib import Path
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from labkit.base.files.stored_file import replace_file
 from labkit.base.types import JsonDict
@@ -38,6 +38,8 @@ class _StoredSubmission(TypedDict):
     discarded: Sequence[str]
     receipt: JsonDict | None
     variants: JsonDict
+    links: NotRequired[list[str]]
+    """The paths of those `files` that are symbolic links."""
 
 
 class Contents:
@@ -77,6 +79,8 @@ class Contents:
             receipt=receipt and receipt | receipt.pop("judged_by"),
             variants=encode_variants(submission.variants),
         )
+        if links := [file.path for file in submission.attachments if file.is_link]:
+            fields["links"] = links
         return self.put(json.dumps(fields).encode())
 
     def submission(self, upload: Upload, exercise: Exercise) -> Submission | None:
@@ -86,7 +90,11 @@ class Contents:
         try:
             fields: _StoredSubmission = json.loads(self.get(upload.content))
             data = self.get(fields["data"])
-            files = [Attachment(path, self.get(name), mode) for path, name, mode in fields["files"]]
+            links = set(fields.get("links", ()))
+            files = [
+                Attachment(path, self.get(name), is_executable, path in links)
+                for path, name, is_executable in fields["files"]
+            ]
         except FileNotFoundError:
             return None
         receipt = fields["receipt"]
@@ -123,4 +131,5 @@ def work_digest(submission: Submission) -> str:
     digest = hashlib.sha256(ascii([(file.path, file.is_executable) for file in files]).encode())
     for data in (submission.data, *(file.data for file in files)):
         digest.update(hashlib.sha256(data).digest())
+    digest.update("\0".join(ascii(file.path) for file in files if file.is_link).encode())
     return digest.hexdigest()

@@ -149,11 +149,10 @@ def test_credentials_and_what_the_grader_would_ignore_are_left_out_by_name(desk,
         "cluster.yaml": "apiVersion: v1\r\nkind: Config\r\n".encode("utf-16"),
         "config.json": b'{"auths": {}}',
         "Client.P12": b"0",
-        "image.tar": bytes(9 << 20),
         "draft.ipynb": (desk / NOTEBOOK).read_bytes(),
     }
     put(desk, {**packed, **left_out, ".kube/config": b"", "node_modules/a.js": b""})
-    (desk / "link").symlink_to(desk / ".env")
+    (desk / "link").symlink_to(desk.parent)
     os.mkfifo(desk / "pipe")
     hand_in.main(["--json"], Selection.from_environment())
     outcome = json.loads(capsys.readouterr().out)

@@ -12,9 +12,11 @@ from pathlib import Path
 import pytest
 
 from labkit import cli
+from labkit.base.files.trees import is_executable
 from labkit.base.files.written_files import content_hash
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.progress.store import record_milestone
+from labkit.practice.project.check import _copy_project
 from labkit.practice.project.files import catch_up, default_directory, files_after, files_of
 from labkit.practice.project.milestones import MILESTONES
 from labkit.records.course.course_copy import MARK
@@ -152,3 +154,16 @@ def test_catching_up_recognizes_every_released_solution(commit):
                 if not is_current and content_hash(data) not in known.get(file.name, ()):
                     unknown[file.name] = content_hash(data)
     assert not unknown
+
+
+def test_the_check_gets_the_scripts_and_the_links_that_a_grader_gets(tmp_path: Path) -> None:
+    project, copy = tmp_path / "project", tmp_path / "copy"
+    catch_up(project, 13)
+    (project / "deploy").symlink_to(project / "release.sh")
+    (project / "shared").symlink_to(tmp_path)
+    notices: list[str] = []
+    _copy_project(project, copy, notices.append)
+    assert (copy / "deploy").readlink() == Path("release.sh")
+    assert is_executable(copy / "deploy")
+    assert not (copy / "shared").is_symlink()
+    assert "shared is a link out of the project" in notices[0]
