@@ -14,7 +14,8 @@ Source: docs.docker.com, "Set, use, and manage variables in a Compose file", env
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
 
 from labkit.commands.compose_file.interpolate import (
     InvalidTemplate,
@@ -32,6 +33,30 @@ _ESCAPED = {"n": "\n", "r": "\r", "t": "\t", '"': '"', "'": "'", "\\": "\\", "$"
 _ESCAPED |= {"a": "\a", "b": "\b", "f": "\f", "v": "\v"}
 
 
+class Entry(NamedTuple):
+    """A variable as a file spells it, or a line that is none, which has a `problem`."""
+
+    name: str
+    start: int
+    end: int
+    """The end of its value, before any comment."""
+    literal: str | None = None
+    """The value without its quotation marks, or None for a bare name."""
+    quote: str = ""
+    problem: str = ""
+    error_at: int = 0
+    """The position to which a message about it points."""
+
+    def value(self, scope: Mapping[str, str], unset: Unset) -> str:
+        """Return the value that `literal` stands for. Raises as `substitute` does."""
+        text = self.literal or ""
+        if self.quote == "'":
+            return text.replace("\\'", "'")
+        if self.quote:
+            text = _ESCAPE.sub(lambda match: _ESCAPED.get(match[1], match[0]), text)
+        return substitute(text, scope, unset)
+
+
 def read_variables(source: Source, outer: Mapping[str, str], unset: Unset) -> dict[str, str | None]:
     """Return a file's variables in order. A bare name that is not in `outer` has the value None.
 
@@ -41,33 +66,26 @@ def read_variables(source: Source, outer: Mapping[str, str], unset: Unset) -> di
     text = source.text.replace("\r\n", "\n")
     variables: dict[str, str | None] = {}
     scope = _Layers(outer, variables)
+    for entry in read_entries(text):
+        if entry.problem:
+            raise _fail(source, text, entry.error_at, entry.problem)
+        try:
+            is_bare = entry.literal is None
+            variables[entry.name] = outer.get(entry.name) if is_bare else entry.value(scope, unset)
+        except InvalidTemplate as error:
+            raise _fail(source, text, entry.error_at, f'Invalid template: "{error}"') from None
+        except MissingVariable as error:
+            raise _fail(source, text, entry.error_at, str(error)) from None
+    return variables
+
+
+def read_entries(text: str) -> Iterator[Entry]:
+    """Yield the entries of a text whose lines end in LF. The rest is comments and white space."""
     position = _skip(text, 0)
     while position < len(text):
-        key = _KEY.match(text, position)
-        if key is None:
-            line = text[position:].split("\n", 1)[0]
-            raw_name = re.split(r"[=:]", line, maxsplit=1)[0]
-            invalid = next((c for c in raw_name if not re.match(r"[A-Za-z0-9_.\-\[\]]", c)), "")
-            raise _fail(
-                source,
-                text,
-                position,
-                f'unexpected character "{invalid}" in variable name near "{line}"',
-            )
-        name, position = key.group(1), key.end()
-        if text[position : position + 1] not in ("=", ":"):
-            variables[name] = outer.get(name)
-        else:
-            position += 1
-            try:
-                value, position = _value(source, text, position, scope, unset)
-            except InvalidTemplate as error:
-                raise _fail(source, text, position, f'Invalid template: "{error}"') from None
-            except MissingVariable as error:
-                raise _fail(source, text, position, str(error)) from None
-            variables[name] = value
-        position = _skip(text, position)
-    return variables
+        entry = _entry(text, position)
+        yield entry
+        position = _skip(text, _end_of_line(text, entry.end))
 
 
 class _Layers(Mapping[str, str]):
@@ -97,31 +115,35 @@ def _skip(text: str, position: int) -> int:
     return blank.end() if blank else position
 
 
-def _value(
-    source: Source, text: str, position: int, scope: Mapping[str, str], unset: Unset
-) -> tuple[str, int]:
-    while text[position : position + 1] in (" ", "\t"):
-        position += 1
-    quote = text[position : position + 1]
-    if quote in ("'", '"'):
-        end = _end_of_quote(text, position)
-        if end < 0:
-            line = text[position:].split("\n", 1)[0]
-            raise _fail(source, text, position, f"unterminated quoted value {line}")
-        inside = text[position + 1 : end]
-        after = text.find("\n", end)
-        after = len(text) if after < 0 else after
-        if quote == "'":
-            return inside.replace("\\'", "'"), after
-        unescaped = _ESCAPE.sub(lambda m: _ESCAPED.get(m[1], m[0]), inside)
-        return substitute(unescaped, scope, unset), after
+def _end_of_line(text: str, position: int) -> int:
     end = text.find("\n", position)
-    end = len(text) if end < 0 else end
-    line = text[position:end]
-    if line.startswith("#") and text[position - 1] in " \t":
-        line = ""  # `#` starts a comment after whitespace, but is part of the value right after `=`
-    bare = _COMMENT.sub("", line).strip()
-    return substitute(bare, scope, unset), end
+    return len(text) if end < 0 else end
+
+
+def _entry(text: str, start: int) -> Entry:
+    end = _end_of_line(text, start)
+    key = _KEY.match(text, start)
+    if key is None:
+        line = text[start:end]
+        raw_name = re.split(r"[=:]", line, maxsplit=1)[0]
+        invalid = next((c for c in raw_name if not re.match(r"[A-Za-z0-9_.\-\[\]]", c)), "")
+        problem = f'unexpected character "{invalid}" in variable name near "{line}"'
+        return Entry("", start, end, problem=problem, error_at=start)
+    if text[key.end() : key.end() + 1] not in ("=", ":"):
+        return Entry(key[1], start, key.end(1))
+    rest = text[key.end() + 1 : end].lstrip(" \t")
+    position = end - len(rest)
+    if rest.startswith(("'", '"')):
+        closing = _end_of_quote(text, position)
+        if closing < 0:
+            problem = f"unterminated quoted value {rest}"
+            return Entry(key[1], start, end, problem=problem, error_at=position)
+        inside = text[position + 1 : closing]
+        return Entry(key[1], start, closing + 1, inside, rest[0], error_at=key.end() + 1)
+    if rest.startswith("#") and text[position - 1] in " \t":
+        rest = ""  # `#` starts a comment after whitespace, but is part of the value right after `=`
+    bare = _COMMENT.sub("", rest).rstrip()
+    return Entry(key[1], start, position + len(bare), bare.lstrip(), error_at=key.end() + 1)
 
 
 def _end_of_quote(text: str, start: int) -> int:
