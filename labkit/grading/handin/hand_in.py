@@ -27,7 +27,7 @@ from labkit.grading.handin.hint_counts import hint_counts
 from labkit.grading.handin.last_check import last_check, remember_check
 from labkit.grading.handin.own_additions import GradedNotebook, sources_by_id, without_harmful_cells
 from labkit.grading.handin.packing import Work, collect_work, with_variants
-from labkit.grading.handin.secret_values import RedactedWork, supplied_text
+from labkit.grading.handin.secret_values import RedactedWork, supplied_by
 from labkit.grading.replay.progress import report_progress, showing_progress
 from labkit.grading.replay.receipts import visible_score
 from labkit.grading.reports.result import Result
@@ -41,6 +41,7 @@ from labkit.lessons.checks.report import Report
 from labkit.lessons.progress.export import progress_to_send
 from labkit.lessons.progress.store import record_mark
 from labkit.lessons.recording.exercise_history import ExerciseHistory
+from labkit.lessons.recording.redaction import Secret
 from labkit.records.course.editions import edition_folder
 from labkit.records.course.judged_by import recorded_edition, with_record
 from labkit.records.course.notebook_file import Attachment, Notebook, parse_notebook, read_notebook
@@ -120,13 +121,12 @@ def hand_in(selection: Selection, path: Path, exercise: Exercise) -> HandIn:
     history = ExerciseHistory(None, exercise.name, path, lab=selection.paths)
     work.notebook = history.with_restarts(saved)
     has_restarts = work.notebook != saved
-    supplied = supplied_text(exercise, path.parent, selection.paths)
-    redacted = RedactedWork(work, supplied, history.typed_commands())
+    supplied = supplied_by(exercise, path.parent, selection.paths)
+    inherited = [command.environment for command in history.typed_commands()]
+    redacted = RedactedWork(work, supplied, inherited)
     work = redacted.keeping()
     target = path.with_name(f"{exercise.name}.zip")
     outcome = _describe_packing(path, target, exercise, work, parse_notebook(saved))
-    if labels := redacted.labels(redacted.found_values()):
-        outcome.notes.append(f"the file has dummies for your secrets: {', '.join(labels)}")
     records = []
     if progress := progress_to_send(path.parent):
         data, outcome.progress = progress
@@ -142,6 +142,8 @@ def hand_in(selection: Selection, path: Path, exercise: Exercise) -> HandIn:
         result = _grade(selection, archive, exercise)
     except (LabkitError, OSError) as error:
         outcome.reason = error.message if isinstance(error, LabkitError) else str(error)
+        outcome.notes += redacted.notes(())
+        outcome.warnings += redacted.warnings((), was_graded=False)
         return outcome
     if has_restarts:
         outcome.notes.append("the packed notebook starts the incident again where you did")
@@ -150,14 +152,12 @@ def hand_in(selection: Selection, path: Path, exercise: Exercise) -> HandIn:
         return _grade(selection, _pack(version, records, receipt), exercise)
 
     target_score = sum(receipt.last_check.values()) or outcome.max
-    if (score := visible_score(result)) is not None and score < target_score:
-        needed, result = redacted.needed_values(result, grade)
+    needed: set[Secret] = set()
+    if (visible_score(result) or 0) < target_score:  # a dummy for an image leaves no mark at all
+        needed, result = redacted.needed_secrets(result, lambda kept: grade(redacted.keeping(kept)))
         work = redacted.keeping(needed)
-        for label in redacted.labels(needed):
-            outcome.warnings.append(
-                f"The file holds {label} after all, because a dummy lowers your mark. If it is a "
-                "real secret, use a made-up one, and hand in again before you upload."
-            )
+    outcome.notes += redacted.notes(needed)
+    outcome.warnings += redacted.warnings(needed, was_graded=result.score is not None)
     result = _drop_harmful_cells(work, history.added_cells(), result, target_score, grade, outcome)
     outcome.score = visible_score(result)
     outcome.status, outcome.reason = result.status, result.reason

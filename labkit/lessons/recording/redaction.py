@@ -1,9 +1,13 @@
 """The secrets in work that is handed in, and the dummies that replace them.
 
 `docker run -e GITHUB_TOKEN` puts a value into the record that nobody typed, and `!env` prints it.
-Yet the grader must be able to repeat the work. So a secret is first found in one place, by its name
-or its format, and then replaced in every place by the same dummy of the same length. A password in
-.env then still matches the one in a command.
+Yet the grader must be able to repeat the work. So a secret is first found in one place, and then
+replaced in every place by the same dummy of the same length. A password in .env then still matches
+the one in a command.
+
+Homework has a replay that shows which values its mark needs, so it `add`s every value of a private
+file (`labkit.grading.handin.secret_values`). A variable's name decides only where that is not
+possible: in an exam, and in a process's environment, most of which is paths and settings.
 
 What the exercise has supplied is no secret, and its checks may expect it.
 """
@@ -15,14 +19,19 @@ import json
 import re
 from base64 import b64encode
 from collections.abc import Collection, Iterable, Mapping
-from typing import Any
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
+from labkit.lessons.recording.variable_file import VariableFile, is_variable_file
+
+MIN_LENGTH = 8
+"""A shorter value may mean something else in another place."""
+URL_PASSWORD = re.compile(r"://[^\s/:@]*:([^\s/@]+)@")
 _CREDENTIAL_NAME = re.compile(
     r"(?i)(pass(word|wd|phrase)?|pwd|secret|token|credentials?|(^|[_-]|api)key|_pat|_auth)$"
 )
 _RANDOM_VALUE = re.compile(r"(?=.*\d)(?=.*[a-z])(?=.*[A-Z])[\w+=-]{20,}|[0-9a-f]{32}")
-_URL_PASSWORD = re.compile(r"://[^\s/:@]*:([^\s/@]+)@")
 _NOT_SECRET = re.compile(
     r"[/$~{<]|\.\.?/"  # a path or a reference
     r"|SWM(TKN|KEY)-|[0-9a-f]{12}$"  # a token that the lab's swarm or an incident has drawn
@@ -43,12 +52,36 @@ _KEY_RUN = re.compile(r"[A-Za-z0-9+/=]{40,}")
 _LOGIN = re.compile(r"(?m)^.*(?:(?:docker|registry) login|--docker-password).*")
 _LAB_REGISTRY = re.compile(r"localhost|\b\d+(\.\d+){3}\b|\{\w+\}|\.test\b|\bregistry:")
 _LOGIN_PASSWORD = re.compile(r"""(?: -p|-password|\becho(?: -n)?)[ =]["']?([^\s"'$|{-][^\s"']*)""")
-_ASSIGNMENT = re.compile(r"""([\w.-]{1,80})=("[^"\n]*"|'[^'\n]*'|[^\s"']+)""")
 _TYPED_ASSIGNMENT = re.compile(
     r"""(?:\b([A-Z][A-Z0-9_]+)|--from-literal[= ]["']?([\w.-]+))=["']?([^\s"'(]+)(?![^\s"'])"""
 )
 """Not any NAME=VALUE: `key=value:NoSchedule` is a taint, and `secret=db-login` a reference."""
-_ENV_FILE = re.compile(r"(^|/)\.env[^/]*$|\.env$")
+
+
+@dataclass(eq=False)
+class Secret:
+    """What is replaced or kept as a whole. `label` is what a message calls it."""
+
+    label: str
+    values: list[str] = field(default_factory=list, repr=False)
+
+
+class _Replacements(NamedTuple):
+    anywhere: list[tuple[str, str]]
+    """Each spelling of a secret with that of its dummy, the longest first."""
+    assigned: list[tuple[str, re.Pattern[str], str]]
+    """Each short secret, the pattern of its assignments, and its dummy."""
+
+    def apply(self, text: str) -> str:
+        for spelling, dummy in self.anywhere:
+            text = text.replace(spelling, dummy)
+        return self.apply_to_assignments(text)
+
+    def apply_to_assignments(self, text: str) -> str:
+        for value, pattern, dummy in self.assigned:
+            if value in text:
+                text = pattern.sub(rf"\g<1>{dummy}", text)
+        return text
 
 
 class Secrets:
@@ -59,17 +92,29 @@ class Secrets:
 
     def __init__(self, supplied: str) -> None:
         self._supplied = supplied
-        self.labels: dict[str, str] = {}
-        """What to call each secret value in a message."""
+        self.by_value: dict[str, Secret] = {}
+        self._names: dict[str, Collection[str]] = {}
+        self._cache: dict[frozenset[Secret], _Replacements] = {}
+
+    def add(self, value: str, secret: Secret, names: Collection[str] = ()) -> Secret:
+        """Add a value to `secret` unless another has it, and return the one that has it.
+
+        A short value is replaced only where it is assigned to one of `names`, or is in a URL.
+        """
+        if value not in self.by_value:
+            self.by_value[value], self._names[value] = secret, names
+            secret.values.append(value)
+            self._cache.clear()
+        return self.by_value[value]
 
     def _add(self, value: str, label: str) -> None:
-        if len(value) >= 8 and value not in self._supplied:
-            self.labels.setdefault(value, label)
+        if len(value) >= MIN_LENGTH and value not in self._supplied:
+            self.add(value, Secret(label))
 
     def find_in_variables(self, variables: Mapping[str, str]) -> None:
         """Find the values whose names say that they are secret, and the passwords in URLs."""
         for name, value in variables.items():
-            candidates = _URL_PASSWORD.findall(value)
+            candidates = URL_PASSWORD.findall(value)
             if not candidates and _CREDENTIAL_NAME.search(name):
                 candidates = [value]
             for candidate in candidates:
@@ -105,27 +150,30 @@ class Secrets:
         self._add(password, "a registry's password")
 
     def find_in_file(self, name: str, data: bytes) -> None:
-        """Find the secrets in a file."""
-        text = data.replace(b"\0", b"").decode(errors="replace")  # PowerShell writes UTF-16
-        if _ENV_FILE.search(name):
-            for variable, value in _ASSIGNMENT.findall(text):
-                self.find_in_variables({variable: value.strip("\"'")})
-        self.find_in_text(text)
+        """Find the secrets in a file by their format, and by their names in a file of variables."""
+        if is_variable_file(name):
+            for variable, spellings in VariableFile(data).values():
+                for value in spellings:
+                    self.find_in_variables({variable: value})
+        # Not `decode`: PowerShell's `>>` adds UTF-16 to any file.
+        self.find_in_text(data.replace(b"\0", b"").decode(errors="replace"))
 
-    def replace(self, text: str, kept: Collection[str] = ()) -> str:
-        """Return a text with a dummy for each secret, apart from the values in `kept`."""
-        for spelling, dummy in self._replacements(kept):
-            text = text.replace(spelling, dummy)
-        return text
+    def replace(self, text: str, kept: Collection[Secret] = ()) -> str:
+        """Return a text with a dummy for each secret that is not `kept`."""
+        return self._replacements(kept).apply(text)
 
-    def replace_in_bytes(self, data: bytes, kept: Collection[str] = ()) -> bytes:
+    def replace_in_bytes(self, data: bytes, kept: Collection[Secret] = ()) -> bytes:
         """Return a file's content with a dummy for each secret."""
-        for spelling, dummy in self._replacements(kept):
-            for encoding in ("utf-8", "utf-16-le"):
+        replacements = self._replacements(kept)
+        for encoding in ("utf-8", "utf-16-le") if b"\0" in data else ("utf-8",):
+            for spelling, dummy in replacements.anywhere:
                 data = data.replace(spelling.encode(encoding, "replace"), dummy.encode(encoding))
-        return data
+        if not replacements.assigned:
+            return data
+        text = replacements.apply_to_assignments(data.decode(errors="surrogateescape"))
+        return text.encode(errors="surrogateescape")
 
-    def replace_in_json(self, value: Any, kept: Collection[str] = ()) -> Any:
+    def replace_in_json(self, value: Any, kept: Collection[Secret] = ()) -> Any:
         """Return a copy of a JSON value with a dummy for each secret in its strings."""
         replacements = self._replacements(kept)
 
@@ -134,21 +182,43 @@ class Secrets:
                 return {key: replaced(child) for key, child in item.items()}
             if isinstance(item, list):
                 return list(map(replaced, item))
-            for spelling, dummy in replacements if isinstance(item, str) else ():
-                item = item.replace(spelling, dummy)
-            return item
+            return replacements.apply(item) if isinstance(item, str) else item
 
         return replaced(value)
 
-    def _replacements(self, kept: Collection[str]) -> list[tuple[str, str]]:
-        """Return each spelling of a secret with that of its dummy, the longest first."""
-        pairs: dict[str, str] = {}
-        for number, value in enumerate(self.labels, 1):
-            if value not in kept:
-                filler = "x" if value.lower() == value else "X"
-                dummy = f"dummy{number}".ljust(len(value), filler)
-                pairs |= zip(_spellings(value), _spellings(dummy), strict=True)
-        return sorted(pairs.items(), key=lambda pair: -len(pair[0]))
+    def _replacements(self, kept: Collection[Secret]) -> _Replacements:
+        key = frozenset(kept)
+        if key not in self._cache:
+            pairs: dict[str, str] = {}
+            assigned = []
+            for number, (value, secret) in enumerate(self.by_value.items(), 1):
+                if secret in key:
+                    continue
+                dummy = _dummy(value, number)
+                if len(value) >= MIN_LENGTH:
+                    pairs |= zip(_spellings(value), _spellings(dummy), strict=True)
+                else:
+                    assigned.append((value, assignment_pattern(self._names[value], value), dummy))
+            anywhere = sorted(pairs.items(), key=lambda pair: -len(pair[0]))
+            self._cache[key] = _Replacements(anywhere, assigned)
+        return self._cache[key]
+
+
+def _dummy(value: str, number: int) -> str:
+    """Return a text as long as `value`: dummy7xxxx, or xxx7 if that does not fit."""
+    dummy = f"dummy{number}".ljust(len(value), "x" if value.lower() == value else "X")
+    return dummy if len(dummy) == len(value) else f"xxxxxxxx{number}"[-len(value) :]
+
+
+def assignment_pattern(names: Iterable[str], value: str) -> re.Pattern[str]:
+    """Return the pattern for NAME=value, `NAME: "value"` and ://user:value@.
+
+    Its group is what precedes the value.
+    """
+    literal = re.escape(value)
+    starts = [rf"""{re.escape(name)}[\\"']*[ \t]*[=:][ \t]*[\\"']*""" for name in sorted(names)]
+    starts += [rf"://[^\s/:@]*:(?={literal}@)"]
+    return re.compile(rf"({'|'.join(starts)}){literal}(?![^\W_])")
 
 
 def _spellings(value: str) -> list[str]:
