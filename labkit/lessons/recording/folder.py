@@ -1,70 +1,82 @@
-"""Listing and reading the files in a lesson's directory that may be a student's work.
-
-A file's *stamp* is a short text, made from its metadata, that changes whenever the file is written.
-Comparing stamps shows which files a cell or a command wrote, without reading them.
-"""
+"""Listing and reading the files in a lesson's directory that may be a student's work."""
 
 from __future__ import annotations
 
+import hashlib
 import os
 import stat
+from collections import deque
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
+from itertools import islice
 from pathlib import Path, PurePath
 from typing import NamedTuple
 
-from labkit.base.files.trees import walk_tree
-from labkit.client.ownership.files import stamp
+from labkit.base.files.trees import is_inner_link
 from labkit.records.course.given_files import is_leftover
 
 MAX_FILES = 1000
 MAX_FILE_BYTES = 1 << 20
-_MAX_SNAPSHOT_BYTES = 4 << 20
 
 
 class FileVersion(NamedTuple):
-    """A file at one moment. `data` is None if it was too large to record."""
+    """A file, a directory or a link at one moment. `mode` has its type too, and is 0 if it is gone.
 
-    stamp: str
-    data: bytes | None
-    is_executable: bool = False
-
-
-def work_files(root: Path, path: str = ".", skipped: Collection[str] = ()) -> Iterator[str]:
-    """Yield the files below `path`, relative to `root`, without the directories named `skipped`."""
-    for parent, folders, names in walk_tree(root / path):
-        ignored = (".", "__", "node_modules")
-        folders[:] = [f for f in sorted(folders) if not f.startswith(ignored) and f not in skipped]
-        for name in sorted(names):
-            is_handed_in = name.endswith(".ipynb") or name == f"{root.name}.zip"
-            if not is_handed_in and not is_leftover(name):
-                yield os.path.relpath(Path(parent, name), root)
-
-
-def stamps(root: Path, paths: Iterable[str] = (".",)) -> dict[str, str]:
-    """Return the stamp of each file at or below `paths`, by its path relative to `root`.
-
-    It stops at MAX_FILES files. A directory outside `root` is not entered.
+    `data` is a file's content or a link's target, and None if that cannot be recorded.
     """
-    stamp_of: dict[str, str] = {}
-    for path in paths:
-        is_folder = not path.startswith("..") and (root / path).is_dir()
-        for name in work_files(root, path) if is_folder else [path]:
-            if len(stamp_of) < MAX_FILES and (value := stamp(str(root / name))):
-                stamp_of[name] = value
-            if len(stamp_of) == MAX_FILES:
-                return stamp_of
-    return stamp_of
+
+    data: bytes | None
+    mode: int = stat.S_IFREG | 0o644
+
+    @property
+    def digest(self) -> str:
+        """A text that differs between two versions, or "" if the file is gone."""
+        content = "unread" if self.data is None else hashlib.sha256(self.data).hexdigest()[:16]
+        return f"{content} {self.mode:o}" if self.mode else ""
 
 
-def snapshot(root: Path, paths: Iterable[str]) -> dict[str, FileVersion]:
-    """Return the present version of each file at or below `paths`."""
-    versions, room = {}, _MAX_SNAPSHOT_BYTES
-    for name, value in stamps(root, paths).items():
-        data = read_file(root / name) if room > 0 else None
-        room -= len(data or b"")
-        versions[name] = FileVersion(value, data, os.access(root / name, os.X_OK))
-    return versions
+def read_version(root: Path, name: str) -> FileVersion:
+    """Return the present version of the path `name`, relative to `root`. Raises OSError."""
+    path = root / name
+    mode = os.stat(path, follow_symlinks=name.startswith("../")).st_mode
+    if stat.S_ISLNK(mode):  # one that leaves the directory leads to a file that is not the work
+        target = os.readlink(path)
+        return FileVersion(os.fsencode(target) if is_inner_link(name, target) else None, mode)
+    return FileVersion(b"" if stat.S_ISDIR(mode) else read_file(path), mode)
+
+
+def work_paths(root: Path, path: str = ".", skipped: Collection[str] = ()) -> Iterator[str]:
+    """Yield `path` and all below it, relative to `root`, without the names in `skipped`.
+
+    Those nearest to the top come first, so that a limit cuts off a library and not the sources.
+    """
+    pending = deque([path])
+    while pending:
+        parent = pending.popleft()
+        if parent != ".":
+            yield parent
+        with suppress(OSError):  # it is a file, or a container owns it
+            is_entered = parent == "." or not (parent.startswith("..") or _is_link(root / parent))
+            for name in sorted(os.listdir(root / parent)) if is_entered else ():
+                if name not in skipped and _is_work(root / parent / name):
+                    pending.append(os.path.normpath(f"{parent}/{name}"))
+
+
+def _is_link(path: Path) -> bool:
+    return stat.S_ISLNK(path.lstat().st_mode)
+
+
+def _is_work(path: Path) -> bool:
+    if os.path.isdir(path):
+        is_tools = path.name.startswith((".", "__", "node_modules"))
+        return not is_tools and not os.path.exists(path / "pyvenv.cfg")
+    return not path.name.endswith(".ipynb") and not is_leftover(path.name)
+
+
+def work_files(root: Path, paths: Iterable[str] = (".",)) -> list[str]:
+    """Return the first MAX_FILES files at or below `paths`, relative to `root`."""
+    names = (name for path in paths for name in work_paths(root, path))
+    return list(islice((name for name in names if os.path.isfile(root / name)), MAX_FILES))
 
 
 def read_file(path: Path) -> bytes | None:

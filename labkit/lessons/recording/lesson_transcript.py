@@ -1,0 +1,160 @@
+"""The transcript of a lesson, in its lab's home, and the recording of a typed command in it."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import sys
+from base64 import b64encode
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from itertools import chain
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+from labkit.base.errors import LabkitError
+from labkit.base.files.format_version import format_version
+from labkit.base.files.stored_file import locked
+from labkit.base.lab.paths import LabPaths
+from labkit.client.lesson_labs import boot_report
+from labkit.client.lesson_variables import recorded_variables
+from labkit.client.selection import Selection
+from labkit.lessons.checks.state.inventory import selected_inventory
+from labkit.lessons.recording.capture import record_run, stream, used_variables
+from labkit.lessons.recording.command_line import CommandLine
+from labkit.lessons.recording.folder import work_paths
+from labkit.lessons.recording.recorded_ids import describe_pasted
+from labkit.lessons.recording.transcript import Entry, Transcript, known_files
+from labkit.lessons.recording.upgrade import TRANSCRIPT_VERSION, upgrade_history
+from labkit.records.course.answers import answers_for
+from labkit.records.course.editions import HANDOUT
+from labkit.records.labs.labs import lab_at
+
+
+class LessonTranscript(Transcript):
+    """The transcript of `lesson`, an exercise's name or `chapter:NN`, whose files are in `root`.
+
+    Start again replaces the lab's home, and so begins a new one.
+    """
+
+    def __init__(self, lesson: str, root: Path, lab: LabPaths) -> None:
+        directory = lab.home / "transcripts"
+        super().__init__(directory / f"{quote(lesson, safe='')}.jsonl", directory / "key")
+        self.lesson, self.root, self.lab = lesson, root, lab
+
+    def begin(self) -> None:
+        """Create the file if there is none, with the work that an earlier labkit has recorded."""
+        if self.path.exists():
+            return
+        self.lab.home.mkdir(mode=0o700, parents=True, exist_ok=True)
+        with locked(self.path):
+            if not self.path.exists():
+                draft = Transcript(self.path.with_suffix(".new"), self._key_file)
+                draft.path.unlink(missing_ok=True)
+                # Answers are stored outside the lab, and so outlive Start again.
+                draft.add("start", version=TRANSCRIPT_VERSION, answers=answers_for(self.lesson))
+                upgrade_history(self.lesson, self.root, self.lab, draft)
+                draft.path.rename(self.path)
+
+    def entries(self) -> list[Entry]:
+        """Return the entries. Raises Conflict if a later labkit has begun the transcript."""
+        entries = super().entries()
+        for start in entries[:1]:
+            format_version(start, TRANSCRIPT_VERSION, f"the transcript of {self.lesson}")
+        return entries
+
+    def with_contents(self) -> list[Entry]:
+        """Return the entries, and in the `data` of each file its content, as an exam's work has."""
+        entries, contents = self.entries(), self.contents()
+        for entry in entries:
+            if entry["kind"] == "file":
+                entry["data"] = b64encode(contents.get(entry["content"], b"")).decode()
+        return entries
+
+    def snapshot(self, named: Iterable[str] = (), **fields: Any) -> None:
+        """Record the files that have changed: the exercise's, and those at or below `named`."""
+        paths = list(named)
+        # Any other directory, such as the home directory, is not part of the work.
+        if self.lesson in self.root.name or (self.root / HANDOUT).is_dir():
+            paths.append(".")
+        skipped = [f"{self.lesson}.zip"]
+        names = chain.from_iterable(work_paths(self.root, path, skipped) for path in paths)
+        self.record_files(self.root, names, known_files(self.entries()), **fields)
+
+    def begin_step(self, kind: str, named: Iterable[str] = (), **fields: Any) -> str:
+        """Record what has happened since the last step, and then this one. Return its ID."""
+        self.begin()
+        lab, step = lab_at(self.lab), os.urandom(8).hex()
+        if lab and (resume := boot_report(lab).get("resume")):
+            since = [e["at"] for e in self.entries() if e["kind"] in ("start", "resume")]
+            if resume["time"] > max(since, default=0):
+                self.add("resume")
+        self.snapshot(named)
+        variables = {name: text for name, text in recorded_variables(self.lab.home).items() if text}
+        self.add(kind, id=step, cwd=self.cwd(), root=str(self.root), variables=variables, **fields)
+        return step
+
+    def cwd(self) -> str:
+        """Return the working directory, relative to the lesson's."""
+        try:
+            return os.path.relpath(Path.cwd(), self.root)
+        except FileNotFoundError:
+            return "."
+
+
+def warn_unrecorded(error: Exception) -> None:
+    """Say that a step runs without a record. It may be the one that frees the disk."""
+    print(f"labkit: cannot record this for Hand in; keep it in a cell: {error}", file=sys.stderr)
+
+
+def record_typed(
+    transcript: LessonTranscript,
+    line: CommandLine,
+    run: Callable[[Selection], int],
+    selection: Selection,
+    *,
+    is_replayed: bool,
+) -> int:
+    """Call `run`, record it as the command `line`, and return its exit status.
+
+    For one that is never replayed, such as a chapter's, only the line and its end are stored.
+    """
+    step, root = os.urandom(8).hex(), transcript.root
+    fields = {"line": shlex.join(line.argv), "environment": {}}
+    try:
+        if is_replayed:
+            named = {name: os.path.relpath(name, root) for name in line.paths()}
+            named.pop("/dev/stdin", None)
+            fields |= {"named": named, **_surroundings(line, root, transcript.lab)}
+            step = transcript.begin_step("command", named.values(), **fields)
+        else:
+            transcript.begin()
+            transcript.add("command", id=step, cwd=transcript.cwd(), **fields)
+    except (OSError, LabkitError) as error:
+        warn_unrecorded(error)
+        return run(selection)
+
+    def add(kind: str, **facts: Any) -> None:
+        try:
+            if is_replayed or kind == "end":
+                transcript.add(kind, id=step, **facts)
+            if is_replayed and kind == "end":
+                transcript.snapshot(by=step)
+        except (OSError, LabkitError) as error:
+            warn_unrecorded(error)
+
+    return record_run(lambda: run(replace(selection, cell_run=step)), add)
+
+
+def _surroundings(line: CommandLine, root: Path, lab: LabPaths) -> dict[str, Any]:
+    """Return the variables, the streams and the pasted IDs of a command, as fields of its entry."""
+    environment = {}
+    for name, value in sorted(used_variables(line).items() - recorded_variables(lab.home).items()):
+        if name == "DOCKER_HOST" and Path(value).parent.parent.name == "nodes":
+            environment["DOCKER_CONTEXT"] = Path(value).parent.name
+        elif name not in ("DOCKER_HOST", "KUBECONFIG", "PWD"):  # the grader has its own
+            environment[name] = value
+    pasted = describe_pasted(" ".join(line.argv), selected_inventory(lab).items.values())
+    streams = {"stdin": stream(0, root), "stdout": stream(1, root)}
+    return {"environment": environment, "pasted": pasted, **streams}

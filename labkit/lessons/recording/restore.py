@@ -1,0 +1,177 @@
+"""The functions with which a transcript's notebook gives each step the surroundings that it had.
+
+They overwrite and delete files, so `begin` refuses to run outside the grader's sandbox. Paths are
+relative to the directory that it names.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import signal
+import threading
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from labkit.base.errors import Conflict
+from labkit.base.variables import ENVIRONMENT
+from labkit.lessons.cells.kernel_selection import set_variables
+from labkit.lessons.recording.folder import read_version
+from labkit.records.grader_mode import is_grading
+
+
+@dataclass
+class _Replay:
+    root: Path
+    environment: dict[str, str]
+    watched: dict[str, str] = field(default_factory=dict)
+    """The digest of each path before the step that may change it."""
+    keeps_changes: bool = False
+
+
+_replays: list[_Replay] = []
+
+
+def _replay() -> _Replay:
+    if not _replays:
+        raise Conflict(
+            "cannot run a transcript here: it would overwrite the files in this directory",
+            hint="papermill --engine labkit labkit-transcript.ipynb executed.ipynb",
+        )
+    return _replays[-1]
+
+
+def begin(root: str = ".") -> None:
+    """Load labkit, and begin a replay in the directory `root`. Raises Conflict."""
+    from IPython import get_ipython
+
+    if not is_grading():
+        _replay()
+    if shell := get_ipython():
+        shell.extension_manager.load_extension("labkit")
+    set_variables({"KUBE_EDITOR": "true"})  # a later patch repeats the change of `kubectl edit`
+    _replays[:] = [_Replay(Path(os.path.abspath(root)), dict(ENVIRONMENT))]
+
+
+def enter(directory: str) -> None:
+    """Change to the directory in which a step ran."""
+    path = _replay().root / directory
+    os.makedirs(path, exist_ok=True)
+    os.chdir(path)
+
+
+def _digest(name: str) -> str:
+    with suppress(OSError):
+        return read_version(_replay().root, name).digest
+    return ""
+
+
+def watch(*names: str) -> None:
+    """Note the state of the files that changed while the next step ran, for `unless_changed`."""
+    _replay().watched.update({name: _digest(name) for name in names})
+
+
+@contextmanager
+def unless_changed() -> Iterator[None]:
+    """Let the block skip each watched file that the replayed step has changed itself.
+
+    No record tells whether a step wrote a file, or the student saved it meanwhile. The replay does:
+    `docker swarm join-token > token` writes this lab's token, which must stay.
+    """
+    _replay().keeps_changes = True
+    try:
+        yield
+    finally:
+        _replay().keeps_changes = False
+
+
+def _change(name: str, change: Callable[[Path], object]) -> None:
+    replay = _replay()
+    if replay.keeps_changes and replay.watched.get(name) != _digest(name):
+        return
+    with suppress(PermissionError):  # a container owns it, and has written it here too
+        (replay.root / name).parent.mkdir(parents=True, exist_ok=True)
+        change(replay.root / name)
+    replay.watched[name] = _digest(name)
+
+
+def _clear(path: Path) -> None:
+    if path.is_dir() and not path.is_symlink():
+        shutil.rmtree(path)
+    else:
+        path.unlink(missing_ok=True)
+
+
+def remove(name: str) -> None:
+    """Delete a file, a link or a directory."""
+    if os.path.lexists(_replay().root / name):
+        _change(name, _clear)
+
+
+def write(name: str, content: str | bytes, mode: int = 0o644) -> None:
+    """Write a file in place, so that a container which mounts it sees the change."""
+
+    def change(path: Path) -> None:
+        if path.is_symlink() or not path.is_file() or not os.access(path, os.W_OK):
+            _clear(path)
+        path.write_bytes(os.fsencode(content))
+        path.chmod(mode)
+
+    _change(name, change)
+
+
+def mkdir(name: str, mode: int = 0o755) -> None:
+    """Create a directory, or set its mode."""
+
+    def change(path: Path) -> None:
+        if path.is_symlink() or not path.is_dir():
+            _clear(path)
+            path.mkdir()
+        path.chmod(mode)
+
+    _change(name, change)
+
+
+def link(name: str, target: str) -> None:
+    """Create a symbolic link."""
+
+    def change(path: Path) -> None:
+        _clear(path)
+        path.symlink_to(target)
+
+    _change(name, change)
+
+
+def interrupt_next_cell(after_s: Sequence[float]) -> None:
+    """Interrupt the next cell at each of these times from its start, unless it has ended."""
+    from IPython import get_ipython
+
+    events, arguments = get_ipython().events, (threading.get_ident(), signal.SIGINT)
+    timers = [threading.Timer(seconds, signal.pthread_kill, arguments) for seconds in after_s]
+
+    def start(_info: object) -> None:
+        events.unregister("pre_run_cell", start)
+        events.register("post_run_cell", cancel)
+        for timer in timers:
+            timer.start()
+
+    def cancel(_result: object) -> None:
+        events.unregister("post_run_cell", cancel)
+        for timer in timers:
+            timer.cancel()
+
+    events.register("pre_run_cell", start)
+
+
+def restart_kernel(names: Collection[str], variables: Collection[str] = ()) -> None:
+    """Forget what cells have defined, except the `names` and `variables` that a new kernel had."""
+    from IPython import get_ipython
+
+    shell, initial = get_ipython(), _replay().environment
+    for name in shell.user_ns.keys() - {*names, *shell.user_ns_hidden}:
+        if not name.startswith("_"):
+            del shell.user_ns[name]
+    own = {*initial, *ENVIRONMENT} - {*variables, "PATH", "KUBECONFIG"}
+    set_variables({name: initial.get(name) for name in own if not name.startswith("LABKIT_")})
