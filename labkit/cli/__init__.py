@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 
 from labkit.base.errors import LabkitError
 from labkit.cli.subcommands import ENTRIES, load_handler
-from labkit.records.exam_journal import refuse_during_exam, running_exam
+from labkit.records.exam_journal import refuse_during_exam
 
 _ALLOCATIONS_PER_COLLECTION = 100_000
 _RECORDED = (
@@ -65,9 +65,7 @@ def _run(name: str, args: list[str]) -> int:
         return handler([*first_args, *args], selection=selection)
 
     selection = Selection.from_environment()  # noqa: TID251 - an entrance
-    is_incident = [name, *args[:1]] == ["drill", "incident"]
-    # Outside an exam, starting an incident again records itself.
-    if name in _RECORDED or (is_incident and running_exam(selection.paths)):
+    if name in _RECORDED or [name, *args[:1]] == ["drill", "incident"]:
         from labkit.cli.terminal.recorded import run_recorded
 
         return run_recorded([name, *args], run, selection)

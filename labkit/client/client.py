@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any
 from labkit.client.actor import Actor
 from labkit.client.engine_api import EngineApi, LabApi
 from labkit.client.errors import error_from
-from labkit.client.ownership.history import note_engine_request
 from labkit.client.streams import HijackedStream, Response, StreamResponse
 
 if TYPE_CHECKING:
@@ -55,10 +54,7 @@ class Client(EngineApi):
         )
         actor = None if method in _READS else self.selection.actor
         if actor is None:
-            response = send(query=query, json=json, check=check)
-            if response.status < 300:
-                self._note(method, path, query, json)
-            return response
+            return send(query=query, json=json, check=check)
         response = self._guarded(actor, method, path, query, json, partial(send, check=False))
         if check and response.status >= 400:
             raise error_from(response.status, response.body)
@@ -80,7 +76,6 @@ class Client(EngineApi):
         response = super().open(
             method, path, query=query, json=json, body=body, headers=headers, timeout_s=timeout_s
         )
-        self._note(method, path, query, json)
         if recorder is not None:
             response.observe(recorder.read, recorder.finish)
         return response
@@ -95,13 +90,7 @@ class Client(EngineApi):
     ) -> HijackedStream:
         """POST an upgrade request and take over its connection."""
         query, json, _ = self._checked("POST", path, query, json)
-        stream = super().hijack(path, query=query, json=json, headers=headers)
-        self._note("POST", path, query, json)
-        return stream
-
-    def _note(self, method: str, path: str, query: _Query, body: Any) -> None:
-        if method not in _READS and self.selection.actor is None:
-            note_engine_request(self.address, method, path, query, body, self.selection)
+        return super().hijack(path, query=query, json=json, headers=headers)
 
     def _guarded(
         self,

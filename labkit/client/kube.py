@@ -5,15 +5,11 @@ from __future__ import annotations
 import http.client
 from collections.abc import Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from labkit.client.kube_api import DEFAULT_TIMEOUT_S, KubeApi, Query
 from labkit.client.kubeconfig import KubeContext
-from labkit.client.ownership.history import note_kube_request
 from labkit.client.selection import Selection
-
-if TYPE_CHECKING:
-    from labkit.client.websocket import WebSocket
 
 
 class KubeClient(KubeApi):
@@ -44,17 +40,7 @@ class KubeClient(KubeApi):
         send = partial(super().request, method, path, query, body, content=content, accept=accept)
         actor = None if method == "GET" else self.selection.actor
         if actor is None:
-            response = send()
-            if method != "GET":
-                note_kube_request(method, path, query, body, self.selection)
-            return response
+            return send()
         from labkit.client.ownership.kube_guard import KubeGuard
 
         return KubeGuard(self, actor, self.selection).request(method, path, query or {}, send)
-
-    def socket(self, path: str, query: Query, protocols: tuple[str, ...]) -> WebSocket:
-        """Open a WebSocket to a path. Raises KubeError."""
-        connection = super().socket(path, query, protocols)
-        if path.endswith("/exec") and self.selection.actor is None:
-            note_kube_request("POST", path, query, None, self.selection)
-        return connection

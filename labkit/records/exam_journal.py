@@ -61,7 +61,7 @@ def writing(directory: Path) -> Iterator[None]:
 
 
 def append(directory: Path, kind: str, /, **fields: Any) -> None:
-    """Add an entry, as `labkit.lessons.recording.store` would. Raises SystemFailure."""
+    """Add an entry, as `labkit.lessons.recording.transcript` would. Raises SystemFailure."""
     with writing(directory):
         append_json_line(directory / JOURNAL, {"kind": kind, "at": time.time(), **fields})
 

@@ -141,6 +141,7 @@ HOME = Layout(
         disturbances/{_HEX * 16}.json disturbances/{_HEX * 16}.lock
         typed-commands/{_HEX * 6}.json solution-files/{_HEX * 64}
         typed-commands/{_HEX * 16}.jsonl typed-commands/store.key last-check.json
+        transcripts/*.jsonl transcripts/key
         owners/*.journal fetched-packages/{_HEX * 64} trusted-courses/{_HEX * 64}
         published-courses/{_HEX * 64} validations/{_HEX * 64} kustomize-missing
     """,

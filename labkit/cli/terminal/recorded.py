@@ -29,23 +29,22 @@ def run_recorded(
         from labkit.practice.exam.recorder import run_in_exam
 
         return run_in_exam(exam, argv, run, selection)
-    owner, directory = history.opened_exercise(selection.paths)
-    is_exercise = bool(owner)
-    if not is_exercise and (lab := lab_at(selection.paths)) and Actor(lab.owner).chapter:
-        owner, directory = history.owner_of(lab.owner), lab.directory
-    if not owner or selection.cell_run or selection.actor:
+    exercise, directory = history.opened_exercise(selection.paths)
+    lesson = exercise
+    if not exercise and (lab := lab_at(selection.paths)) and Actor(lab.owner).chapter:
+        lesson, directory = lab.owner, lab.directory
+    if not lesson or selection.cell_run or selection.actor:
         return run(selection)
     from labkit.lessons.recording.command_line import CommandLine
 
     line = CommandLine(argv)
-    if line.only_prints or not line.is_for_lab(selection) or not (line.is_valid or is_installed):
+    is_change = not line.only_prints and (line.is_valid or is_installed)
+    if not line.is_for_lab(selection) or not (exercise or is_change):
         return run(selection)
     from labkit.commands.terminal import resume_lesson
-    from labkit.lessons.checks.state.inventory import selected_inventory
-    from labkit.lessons.recording.typed_history import record_typed
+    from labkit.lessons.recording.lesson_transcript import LessonTranscript, record_typed
 
-    resume_lesson(selection.paths)
-    objects = selected_inventory(selection.paths).items.values() if is_exercise else None
-    return record_typed(
-        owner, directory, line, run, selection, is_installed=is_installed, objects=objects
-    )
+    if is_change:
+        resume_lesson(selection.paths)
+    transcript = LessonTranscript(lesson, directory, selection.paths)
+    return record_typed(transcript, line, run, selection, is_replayed=bool(exercise))

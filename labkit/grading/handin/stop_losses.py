@@ -17,7 +17,7 @@ from labkit.client.resume_notice import describe_restarts
 from labkit.lessons.checks.card import Remark
 from labkit.lessons.checks.checks import CheckResult
 from labkit.lessons.checks.report import Report
-from labkit.lessons.recording.incident_restarts import restart_line
+from labkit.lessons.recording.incident_lines import restart_line
 from labkit.records.course.course_panel import START_AGAIN
 from labkit.records.labs.incident_records import IncidentRecord, built_incidents, saved_at
 from labkit.records.labs.labs import lab_at

@@ -20,7 +20,7 @@ class SavedCheck:
     scores: dict[str, float] = field(default_factory=dict)
     """The points of each check, by its name."""
     warnings: tuple[str, ...] = ()
-    """The work that Check found missing from the notebook (`recording.unsaved_work`)."""
+    """The work that the Check of 0.11.0 or earlier found missing from the notebook."""
     objects: dict[str, tuple[str, ...]] = field(default_factory=dict)
     """For each warning, the names of the objects that the lab recorded for that work."""
     judged_by: JudgedBy = field(default_factory=JudgedBy)

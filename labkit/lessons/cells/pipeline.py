@@ -43,8 +43,8 @@ class Slot(Enum):
     UPDATE = auto()
     VISIT = auto()
     DRILL_FILES = auto()
-    HISTORY = auto()
     EXERCISE = auto()
+    TRANSCRIPT = auto()  # it records the lab and the directory that the exercise has entered
     CHAPTER = auto()
     EARLIER_CHAPTER = auto()
 
@@ -145,7 +145,7 @@ class Pipeline:
             return "exam"
         if Slot.CHAPTER in self._stages:
             return "chapter"
-        return "exercise" if Slot.HISTORY in self._stages else "plain"
+        return "exercise" if Slot.TRANSCRIPT in self._stages else "plain"
 
     def add(self, stage: Stage) -> None:
         """Put a stage into its slot, in place of any other."""

@@ -1,4 +1,4 @@
-"""The exit statuses of a cell's commands, and their advice.
+"""The exit statuses of a cell's commands, their advice, and the cell's interrupts.
 
 If `%docker run` fails, the magic prints the error and returns, so IPython counts the cell as
 successful. Each command therefore reports its exit status here, where the tutor and the recorders
@@ -7,7 +7,10 @@ collect it.
 
 from __future__ import annotations
 
+import signal
 import sys
+import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from types import FrameType
@@ -24,6 +27,27 @@ def collect_statuses() -> Iterator[list[tuple[str, int]]]:
         yield _collections[-1]
     finally:
         _collections.pop()
+
+
+@contextmanager
+def noting_interrupts() -> Iterator[list[float]]:
+    """Yield a list that gets the time of each SIGINT, which a command may handle silently."""
+    times: list[float] = []
+    handler = signal.getsignal(signal.SIGINT)
+    if not callable(handler) or threading.current_thread() is not threading.main_thread():
+        yield times
+        return
+
+    def note(number: int, frame: FrameType | None) -> None:
+        times.append(time.time())
+        handler(number, frame)
+
+    signal.signal(signal.SIGINT, note)
+    try:
+        yield times
+    finally:
+        if signal.getsignal(signal.SIGINT) is note:
+            signal.signal(signal.SIGINT, handler)
 
 
 def report_status(command: str, status: int) -> None:

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from itertools import groupby
-from textwrap import dedent, indent
-from typing import Any, NamedTuple, Self
+from textwrap import dedent
+from typing import Any
 
 from labkit.lessons.checks.card import Card, Remark
 from labkit.lessons.checks.checklist import Checklist, row_of, transcript
@@ -16,16 +15,12 @@ from labkit.lessons.checks.report_json import (
     Points,
     ReplayedCell,
     ReportJson,
-    UnsavedJson,
 )
 from labkit.lessons.checks.state.world import World
 from labkit.records.course.judged_by import CHECK_MIME_TYPE, JudgedBy
 
 MIME_TYPE = CHECK_MIME_TYPE
 
-TERMINAL = "this ran in a terminal; the Hand in button offers to add it"
-"""The `reason` of an `Unsaved` that stands for a command which was typed in a terminal."""
-_TYPED = "Hand in offers to add your commands from the terminal, and so does `%check --add`."
 _LIVE = "This judges your lab as it is now. Hand in (`%handin`) grades your file, which counts."
 _FINISHED = "If you study alone, you have finished. In a class, only Hand in (`%handin`) counts."
 _HURRIED = (
@@ -53,26 +48,6 @@ def score_scrap(score: float) -> dict[str, Any]:
     return {"application/scrapbook.scrap.json+json": scrap}
 
 
-class _ReasonAndCode(NamedTuple):
-    reason: str
-    code: str = ""
-
-
-class Unsaved(_ReasonAndCode):
-    """Work that the grader will not see: why, and the code that repeats it if that is known."""
-
-    objects: tuple[str, ...] = ()
-    """The names of the objects that it changed. Unpacking still yields only reason and code."""
-
-    def __new__(cls, reason: str, code: str = "", objects: tuple[str, ...] = ()) -> Self:
-        work = super().__new__(cls, reason, code)
-        work.objects = objects
-        return work
-
-    def to_json(self) -> UnsavedJson:
-        return UnsavedJson(reason=self.reason, code=self.code, objects=list(self.objects))
-
-
 @dataclass(frozen=True, slots=True)
 class Report:
     """Check results in the order of checks.py, displayed as HTML or, with `repr`, as text."""
@@ -85,8 +60,6 @@ class Report:
     """The engine or cluster that was checked, if it is not the lab's."""
     hidden_points: float = 0.0
     """The points of the checks that only the grader runs."""
-    unsaved: tuple[Unsaved, ...] = ()
-    """The work that the notebook lacks. It is saved for the instructor's review, and not shown."""
     pasted: tuple[dict[str, Any], ...] | None = None
     """The objects that the IDs in the notebook name, if its kernel has recorded them."""
     edition: str = ""
@@ -143,8 +116,6 @@ class Report:
             "checks": [_result_json(result) for result in self.results],
             "images": dict(self.images),
         }
-        if self.unsaved:
-            report["unsaved"] = [work.to_json() for work in self.unsaved]
         if self.pasted is not None:
             report["pasted"] = list(self.pasted)
         if self.judged_by is not None:
@@ -204,9 +175,6 @@ class Report:
         states = {result.state for result in self.results if not result.is_unavailable_stage}
         if self.stage is None and not self.passed and states == {"passed"}:
             remarks.append("You have finished every stage that this machine can run.")
-        # Only a replay can tell whether any other code that the notebook lacks has mattered.
-        if any(work.reason == TERMINAL for work in self.unsaved):
-            remarks.append(_TYPED)
         if self.undecided:
             points = format_points(sum(result.check.points for result in self.undecided))
             remarks.append(
@@ -243,19 +211,6 @@ class Report:
 def run_all(exercise: str, checks: Iterable[Check], world: World) -> Report:
     """Evaluate every check against `world`."""
     return Report(exercise, tuple(evaluate(check, world) for check in checks))
-
-
-def unsaved_remarks(sentence: str, unsaved: Sequence[Unsaved]) -> list[Remark]:
-    """Return the work that the grader will not see, below `sentence`."""
-    if not unsaved:
-        return []
-    lines = []
-    for reason, group in groupby(unsaved, lambda work: work.reason):
-        lines += [f"- {reason}", *(indent(work.code, "    ") for work in group if work.code)]
-    remarks = [Remark(sentence, "\n".join(lines))]
-    if any(work.code for work in unsaved):
-        remarks.append(Remark("`%check --add` puts the missing code into a new cell."))
-    return remarks
 
 
 def name_cell(cell: ReplayedCell) -> str:

@@ -40,21 +40,12 @@ class CheckJson(Points):
     hints: list[str]
 
 
-class UnsavedJson(TypedDict):
-    """Work that the grader will not see, as `Unsaved` describes it."""
-
-    reason: str
-    code: str
-    objects: list[str]
-
-
 class ReportJson(Points):
     """The results of an exercise's checks, with the fields of `Report`."""
 
     exercise: str
     checks: list[CheckJson]
     images: dict[str, str]
-    unsaved: NotRequired[list[UnsavedJson]]
     pasted: NotRequired[list[dict[str, Any]]]
     judged_by: NotRequired[dict[str, Any]]
 

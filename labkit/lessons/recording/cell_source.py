@@ -1,7 +1,7 @@
 """Generation of the cell that repeats one typed command.
 
-The simplest cell is a heading and a magic. If the command read a file, the cell carries the
-contents of that time, because the student may have edited the file since:
+The simplest cell is a heading and a magic. Outside a transcript, which restores all files
+itself, a cell also carries the files that the student has edited since:
 
     # Typed in a terminal [c3], after a pause of 8 s
     from … import repeat
@@ -11,7 +11,7 @@ contents of that time, because the student may have edited the file since:
 What a magic cannot do, such as typing keys into `docker exec -it` or running in the background,
 becomes a call of `repeat.command`.
 
-The heading is read again later. Its ID tells the next Hand in that the notebook already has this
+The heading is read again later. Its ID tells `%check --add` that the notebook already has this
 command, and the grader takes the pause and any exit code from it (`grading.replay.pauses`).
 """
 
@@ -20,7 +20,8 @@ from __future__ import annotations
 import os
 import re
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
+from stat import S_IXUSR
 from typing import Any
 
 from labkit.lessons.recording.capture import INTERRUPTED
@@ -35,7 +36,7 @@ HEADING_LINE = re.compile(
     r"(?P<failure>, where it ended with exit code)?.*"
 )
 MAX_SHOWN_BYTES = 64 << 10
-_IMPORT = "from labkit import repeat"
+IMPORT = "from labkit import repeat"
 _INPUT_FILE = ".typed-input"
 _UNKNOWN_DURATION_S = 10.0
 _DIFFERS_BY_LAB = re.compile(r"(\S+:)?\d{4,5}|\d+(\.\d+){3}|sha256:\w+|/\S+/\S+")
@@ -57,7 +58,7 @@ def heading(step_id: str, pause_s: float = 0.0, status: int | None = 0) -> str:
 class CellSource:
     """The source of the one or two cells that repeat a command.
 
-    `files` are written before the command runs, and the paths in `absent` are removed.
+    `files` are in place while the command runs.
 
     `text` is the cell that starts the command. It is "" if there is nothing to repeat, or if the
     command cannot be repeated; `omissions` then has the reasons. `end_text` is a second cell that
@@ -69,19 +70,16 @@ class CellSource:
         self,
         timed: TimedCommand,
         files: Mapping[str, FileVersion] = {},
-        absent: Sequence[str] = (),
         *,
         uses_magics: bool = True,
     ) -> None:
         self._timed, self._command, self._line = timed, timed.command, timed.command.line
-        self._absent, self._uses_magics = list(absent), uses_magics
+        self._uses_magics = uses_magics
         # In `A | B`, the cell runs with the directory and the variables of A, and this is B.
         self._outer = _Spelling(timed.producer or timed.command)
         self._own = _Spelling(timed.command)
-        self._files: dict[str, FileVersion] = {}
+        self._files = {inside_path(name): version for name, version in files.items()}
         self.omissions: list[str] = []
-        for name, version in files.items():
-            self._add_file(name, version)
         if self._own.is_outside and self._line.finds_files:
             self.omissions.append("it ran outside the exercise's directory")
         if not timed.producer and not self._command.stdin.startswith("file:"):
@@ -97,16 +95,7 @@ class CellSource:
         if keys := self._keys(after_overlap=True):
             arguments += f", keys={keys!r}"
         first_line = heading(f"{command.id}-end", timed.pause_before_end_s, command.status)
-        return f"{first_line}\n{_IMPORT}\nrepeat.finish({arguments})"
-
-    def _add_file(self, name: str, version: FileVersion) -> None:
-        if version.data is not None:
-            self._files[_inside(name)] = version
-        elif name.startswith(".."):
-            path = os.path.normpath(os.path.join(self._command.root, name))
-            self.omissions.append(f"{path} is outside the exercise's directory")
-        else:
-            self.omissions.append(f"{name}, as it was then, is too large for a cell")
+        return f"{first_line}\n{IMPORT}\nrepeat.finish({arguments})"
 
     @property
     def _is_session(self) -> bool:
@@ -137,7 +126,7 @@ class CellSource:
         elif len(data) > MAX_SHOWN_BYTES:
             return [self._process(argv, data)]
         elif data:
-            self._files[_INPUT_FILE] = FileVersion("", data)
+            self._files[_INPUT_FILE] = FileVersion(data)
             line += f" < {self._own.path(_INPUT_FILE)}"
         elif flags.get("tty") and not flags.get("detach") and self._line.program != "compose":
             return [self._process(argv, data)]
@@ -209,7 +198,7 @@ class CellSource:
             lines.append(f"# ⚠ Fill in each {MASK}: the secret was not recorded.")
         context = self._context()
         if context or statements[0].startswith("repeat."):
-            lines.append(_IMPORT)
+            lines.append(IMPORT)
         if context:
             lines.append(f"with repeat.as_typed({', '.join(context)}):")
             statements = [f"    {statement}" for statement in statements]
@@ -223,9 +212,7 @@ class CellSource:
         if environment := self._outer.command.environment:
             values = {name: os.fsencode(value) for name, value in environment.items()}
             arguments.append(f"environment={self._dictionary(values)}")
-        if self._absent:
-            arguments.append(f"absent={self._absent!r}")
-        if executables := [name for name, file in self._files.items() if file.is_executable]:
+        if executables := [name for name, file in self._files.items() if file.mode & S_IXUSR]:
             arguments.append(f"executables={executables!r}")
         if self._files:
             contents = {name: file.data or b"" for name, file in self._files.items()}
@@ -264,7 +251,7 @@ class _Spelling:
         head, equals, value = word.rpartition("=")
         name = self.command.named.get(value)
         if name is not None and (name.startswith("..") or self.is_outside):
-            return head + equals + os.path.relpath(_inside(name), self.cwd)
+            return head + equals + os.path.relpath(inside_path(name), self.cwd)
         return word
 
     def _pieces(self, text: str) -> list[tuple[str, str]]:
@@ -310,6 +297,11 @@ class _Spelling:
         return f'f"""{body}"""' if is_formatted else f'"""{body}"""'
 
 
-def _inside(name: str) -> str:
+def python_literal(data: bytes, variables: Mapping[str, str]) -> str:
+    """Return a Python literal for a file's content, with the replay's values of `variables`."""
+    return _Spelling(TypedCommand("", [], variables=dict(variables))).literal(data)
+
+
+def inside_path(name: str) -> str:
     """Return the path at which the cell writes a file. One from outside goes to `.typed/`."""
     return f".typed/{os.path.basename(name)}" if name.startswith("..") else name

@@ -161,6 +161,11 @@ class CommandLine:
         return is_dry_run or (is_listed and not self.is_wait)
 
     @property
+    def is_idle(self) -> bool:
+        """Whether a replay can do without the command: it only prints, and serves no other step."""
+        return self.only_prints and self.verb not in ("port-forward", "proxy")
+
+    @property
     def reads_input(self) -> bool:
         """Whether the command may read its standard input."""
         values = {word.rpartition("=")[2] for word in self._own_words}

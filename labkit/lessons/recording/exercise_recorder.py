@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 import os
-import signal
-import threading
-import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
-from types import FrameType
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import LabkitError
@@ -19,7 +15,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.client.ownership import history
 from labkit.lessons.cells.kernel_selection import publish
 from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
-from labkit.lessons.cells.statuses import collect_statuses
+from labkit.lessons.cells.statuses import collect_statuses, noting_interrupts
 from labkit.lessons.checks.state.inventory import Item, selected_inventory
 from labkit.lessons.recording.exported_manifests import portable_file, portable_text
 from labkit.lessons.recording.folder import read_file, work_files
@@ -48,7 +44,7 @@ def notebook_file(exercise: str, shell: InteractiveShell | None = None) -> str:
 class ExerciseRecorder(Stage):
     """The stage of one kernel, whose notebook is `path` and whose cells run in `lab`."""
 
-    slot = Slot.HISTORY
+    slot = Slot.TRANSCRIPT
 
     def __init__(self, shell: InteractiveShell, exercise: str, *, lab: LabPaths) -> None:
         self.exercise, self.lab, self._shell = exercise, lab, shell
@@ -122,7 +118,7 @@ class ExerciseRecorder(Stage):
         is_panels_own = is_button and not cell.source.startswith("%")
         if not is_panels_own and not exam_journal.running_exam(self.lab):  # an exam has its own
             self._statuses = self._cell.enter_context(collect_statuses())
-            self._interrupts = self._cell.enter_context(_noting_interrupts())
+            self._interrupts = self._cell.enter_context(noting_interrupts())
             # It stays after the cell, because the editor of `kubectl edit` may save later.
             exam_journal.command_recorders.append(self._note)
             with self._writing() as transcript:
@@ -187,24 +183,3 @@ class ExerciseRecorder(Stage):
 
 def _versions(objects: dict[str, Item]) -> set[tuple[str, str]]:
     return {(item.id, item.version) for item in objects.values() if not item.is_managed}
-
-
-@contextmanager
-def _noting_interrupts() -> Iterator[list[float]]:
-    """Yield a list that gets the time of each SIGINT, which a command may handle silently."""
-    times: list[float] = []
-    handler = signal.getsignal(signal.SIGINT)
-    if not callable(handler) or threading.current_thread() is not threading.main_thread():
-        yield times
-        return
-
-    def note(number: int, frame: FrameType | None) -> None:
-        times.append(time.time())
-        handler(number, frame)
-
-    signal.signal(signal.SIGINT, note)
-    try:
-        yield times
-    finally:
-        if signal.getsignal(signal.SIGINT) is note:
-            signal.signal(signal.SIGINT, handler)

@@ -118,12 +118,13 @@ def record_typed(
 ) -> int:
     """Call `run`, record it as the command `line`, and return its exit status.
 
-    For one that is never replayed, such as a chapter's, only the line and its end are stored.
+    Of one that is never replayed, as in a chapter, only the line and its end are stored. Of one that
+    only prints, only the line is.
     """
     step, root = os.urandom(8).hex(), transcript.root
     fields = {"line": shlex.join(line.argv), "environment": {}}
     try:
-        if is_replayed:
+        if is_replayed and not line.is_idle:
             named = {name: os.path.relpath(name, root) for name in line.paths()}
             named.pop("/dev/stdin", None)
             fields |= {"named": named, **_surroundings(line, root, transcript.lab)}
@@ -133,6 +134,8 @@ def record_typed(
             transcript.add("command", id=step, cwd=transcript.cwd(), **fields)
     except (OSError, LabkitError) as error:
         warn_unrecorded(error)
+        return run(selection)
+    if line.is_idle:
         return run(selection)
 
     def add(kind: str, **facts: Any) -> None:

@@ -21,7 +21,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from typing import Any
 
 from labkit.lessons.checks.state.inventory import LAB_HOST, UNUSED, Item
-from labkit.lessons.recording.incident_restarts import starts_again
+from labkit.lessons.recording.incident_lines import starts_again
 
 _WORD = re.compile(r"\w(?:[\w-]*\w)?")
 _TAKES_IDS = re.compile(r"\bdocker\b(?!.* (?:run|create|build) )")
@@ -83,19 +83,17 @@ def _is_replica(item: Item) -> bool:
     return item.kind.startswith(("pod", "task")) or (item.is_managed and bool(item.name))
 
 
-def describe_pasted(
-    source: str, items: Collection[Item], chosen_names: Collection[str] = ()
-) -> list[dict[str, Any]]:
+def describe_pasted(source: str, items: Collection[Item]) -> list[dict[str, Any]]:
     """Return a record for each word of `source` that is an ID, its prefix or a generated name.
 
-    `items` are the lab's objects. `chosen_names` were given by the student, and so need no record.
+    `items` are the lab's objects.
     """
     by_name = {item.name: item for item in items}
     records = []
     host_names = {item.name for item in items if item.group == LAB_HOST}
     for word in dict.fromkeys(match[0] for match in _words(source, host_names)):
         if word in by_name:
-            is_chosen = word in chosen_names or re.search(rf"--name[= ]{word}\b", source)
+            is_chosen = re.search(rf"--name[= ]{word}\b", source)
             matches = [by_name[word]] if by_name[word].group and not is_chosen else []
         else:
             matches = [item for item in items if " " not in item.id and item.id.startswith(word)]

@@ -1,6 +1,6 @@
 """The functions that generated cells call to repeat a typed command.
 
-`cell_source` writes those cells. Those of a hand-in reach these functions through `labkit.repeat`.
+`cell_source` writes those cells, which reach these functions through `labkit.repeat`.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from labkit.lessons.cells.kernel_selection import with_variables
 from labkit.lessons.checks.state.inventory import running_engines, selected_inventory
 from labkit.lessons.recording.capture import INTERRUPTED
 from labkit.lessons.recording.exported_manifests import portable_data
-from labkit.lessons.recording.folder import is_within, read_file, stamps
+from labkit.lessons.recording.folder import is_within, read_file, work_files
 from labkit.lessons.recording.lesson_cluster import start_lessons_cluster
 from labkit.lessons.toolbox.scratch import scratch_directory
 from labkit.records.grader_mode import is_grading
@@ -60,7 +60,7 @@ def as_typed(
     the student's own directory that would overwrite their work, so there the block runs in a copy.
     """
     lab = LabPaths.from_environment()  # noqa: TID251 - an entrance
-    changes: dict[str, bytes | None] = dict.fromkeys(stamps(Path.cwd(), absent))
+    changes: dict[str, bytes | None] = dict.fromkeys(work_files(Path.cwd(), absent))
     for name, content in (files or {}).items():
         data = portable_data(os.fsencode(content))
         if data != read_file(Path(name)) or (name in executables and not os.access(name, os.X_OK)):
@@ -110,7 +110,7 @@ def _in_a_copy(lab: LabPaths) -> Iterator[None]:
 
 
 def _copy_missing(source: Path, destination: Path) -> None:
-    for name in stamps(source):
+    for name in work_files(source):
         if not os.path.lexists(destination / name):
             with suppress(OSError):  # a container may own it
                 (destination / name).parent.mkdir(parents=True, exist_ok=True)
@@ -131,7 +131,7 @@ def _changed(
             with suppress(PermissionError):  # a container owns it
                 previous = path.read_bytes() if path.is_file() else None
                 was_executable = os.access(path, os.X_OK)
-                write(name, changes[name], is_executable=name in executables)
+                _write(name, changes[name], is_executable=name in executables)
                 stack.callback(_put_back, str(path), stamp(name), previous, was_executable)
         for directory in map(os.path.abspath, filter(os.path.isdir, absent)):
             if not any(is_within(path, [directory]) for path in _mounted(lab)):
@@ -179,7 +179,7 @@ def _cpu_times_ns(paths: Collection[Path], lab: LabPaths) -> dict[str, int]:
 def _put_back(path: str, written: str, data: bytes | None, is_executable: bool) -> None:
     if stamp(path) == written:
         with suppress(PermissionError):
-            write(path, data, is_executable=is_executable)
+            _write(path, data, is_executable=is_executable)
 
 
 def absolute(path: str) -> str:
@@ -187,13 +187,7 @@ def absolute(path: str) -> str:
     return os.path.abspath(path)
 
 
-def enter(directory: str) -> None:
-    """Change to the directory in which a cell ran."""
-    os.makedirs(directory, exist_ok=True)
-    os.chdir(directory)
-
-
-def write(path: str, data: bytes | None, *, is_executable: bool) -> None:
+def _write(path: str, data: bytes | None, *, is_executable: bool) -> None:
     """Give a file the content that it had for the student, or delete it."""
     file = Path(path)
     if data is None:

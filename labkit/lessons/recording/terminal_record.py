@@ -10,9 +10,11 @@ import re
 import shlex
 import time
 from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from labkit.client.ownership import history, record
+from labkit.base.errors import Conflict
 from labkit.lessons.checks.card import Remark
 
 if TYPE_CHECKING:
@@ -25,7 +27,7 @@ class TerminalRecord:
 
     def __init__(self, owner: str, entry: LessonEntry) -> None:
         self._entry = entry
-        self._owner = history.owner_of(owner)
+        self._owner = owner
         self._since_s = time.time()
 
     def begin_step(self) -> None:
@@ -33,15 +35,14 @@ class TerminalRecord:
 
     def finished(self) -> list[TypedCommand]:
         """Return the commands that have ended."""
-        paths = self._entry.selection.paths
-        entries = record.entries(self._owner, paths)
-        recent = {e.step for e in entries if e.kind == "command" and e.detail["at"] > self._since_s}
-        if not recent:
-            return []
-        from labkit.lessons.recording.typed_history import read_history
+        from labkit.lessons.recording.lesson_transcript import LessonTranscript
+        from labkit.lessons.recording.typed_command import read_commands
 
-        commands = read_history(self._owner, paths).commands.values()
-        return [c for c in commands if c.id in recent and c.status is not None]
+        entries = []
+        with suppress(OSError, Conflict):  # the chapter then only lacks a remark
+            entries = LessonTranscript(self._owner, Path(), self._entry.selection.paths).entries()
+        commands = read_commands(entries).values()
+        return [c for c in commands if c.began_at > self._since_s and c.status is not None]
 
     def failure_remarks(self) -> list[Remark]:
         """Return a remark if the last command failed. A shell does not show its exit status."""

@@ -37,11 +37,15 @@ from labkit.client.trash import notice
 from labkit.client.trash.displaced import trash_files
 from labkit.client.trash.files import FileTrash
 from labkit.commands.docker.swarm.routing import engine_managers
-from labkit.lessons.recording.incident_restarts import is_named_after
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.upgrade import upgrade_ownership
 
 _GROUP_LABELS = ("com.docker.compose.project", "com.docker.stack.namespace")
+
+
+def is_named_after(app: str, name: str) -> bool:
+    """Return whether `name` is `app`, or begins with it and a separator, like `shop-db`."""
+    return re.match(rf"{re.escape(app)}([-_:/.]|$)", name) is not None
 
 
 def owner_of(drill: Drill) -> str:

@@ -19,7 +19,7 @@ from labkit.lessons.checks.state.commands import recording
 from labkit.lessons.checks.state.errors import CannotJudge, Missing, NotGradableHere
 from labkit.lessons.checks.state.world import World
 from labkit.lessons.progress.store import load_state, save_state
-from labkit.lessons.recording.incident_restarts import restart_line
+from labkit.lessons.recording.incident_lines import restart_line
 from labkit.practice.drills import session
 from labkit.practice.drills.assignment import judge_drill
 from labkit.practice.drills.drill import Drill

@@ -5,7 +5,6 @@ Unlike a drill, it is recorded in that lab, so any number of exercises can be ha
 
 from __future__ import annotations
 
-import hashlib
 from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -19,7 +18,7 @@ from labkit.client.targets.selection import is_lab_selected
 from labkit.commands.grammar.tree import Call
 from labkit.grading.exercise_lookup import find_exercise
 from labkit.grading.submissions.variants import encode_variants, replayed_variants, saved_variants
-from labkit.lessons.recording.incident_restarts import Restart, note_restart, restart_line
+from labkit.lessons.recording.incident_lines import restart_line
 from labkit.practice.drills import session
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import (
@@ -145,7 +144,7 @@ def _describe_rebuild(call: Call, earlier: IncidentRecord | None, seed: int, dri
     if call.flags["again"]:
         return (
             "The incident has started again, with the same fault. Your earlier work on it no "
-            "longer counts, here or at Hand in, and costs nothing. Your answers stay."
+            "longer counts, and costs nothing. Your answers stay."
         )
     return "Nothing of this incident was left in the lab, so it was built again."
 
@@ -169,8 +168,6 @@ def _build(
         if earlier:  # if this process is killed, the incident's cell builds it
             save_incident(replace(earlier, is_built=False), runner.paths)
         runner.remove(with_work=True)
-    if earlier:
-        note_restart(_restart_of(name, runner), runner.selection)
     with files_set_aside(runner.directory):
         if earlier and not (call.flags["again"] and _is_of(earlier, seed, drill)):
             _remove(
@@ -184,18 +181,6 @@ def _build(
     record = replace(record, is_built=True, observation=runner.observation)
     save_incident(record, runner.paths)
     return record
-
-
-def _restart_of(name: str, runner: Runner) -> Restart:
-    drill = runner.drill
-    files = runner.contents(drill.given_files(broken=True))
-    return Restart(
-        name,
-        drill.values["app"],
-        namespaces=drill.namespaces if drill.scene.platform == "kubernetes" else [],
-        directory=runner.directory.name if drill.scene.redeploy else "",
-        digests={file: hashlib.sha256(data).hexdigest() for file, data in files.items()},
-    )
 
 
 def _remove(drill: Drill, parent: Path, selection: Selection) -> None:

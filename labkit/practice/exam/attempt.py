@@ -38,6 +38,7 @@ _FIELDS: dict[str, dict[str, type]] = {
     "reply": {"id": str, "question": str, "reply": str},
     "edit": {"id": str, "line": str},
     "gap": {"id": str, "reason": str},
+    "interrupt": {"id": str},
     "end": {"id": str, "status": int},
     "finish": {},
     "state": {"task": str, "data": str},

@@ -27,7 +27,7 @@ from labkit.lessons.checks.solution_calls import solution_call
 from labkit.practice.exam.attempt import METADATA_KEY, ExamAttempt
 from labkit.practice.exam.definition import Exam, identity
 from labkit.practice.exam.left_state import compare_with_state, judge_state
-from labkit.practice.exam.replay import Replay, transcript
+from labkit.practice.exam.replay import replay_of, transcript
 from labkit.records.course.notebook_file import Attachment, parse_notebook
 
 _GRACE_S = 120
@@ -205,7 +205,7 @@ class ExamGrader(Grader):
     def _grade_task(self, grader: Grader, student: str, attempt: ExamAttempt) -> Result:
         exercise = grader.exercise
         work = attempt.work_on(exercise.name)
-        replay = Replay(exercise, work) if work else None
+        replay = replay_of(exercise, work) if work else None
         submission = Submission(student, "", "", b"", None)
         grader.seed = self.exam.seed(attempt.student, exercise.name)
         state = judge_state(exercise, work, grader.seed)
@@ -220,9 +220,8 @@ class ExamGrader(Grader):
         else:
             if self.executed:
                 grader.executed = private_folder(self.executed / exercise.name)
-            result = grader._run_until_sure(
-                submission, replay.notebook, state.score if state else 0
-            )
+            notebook = parse_notebook(json.dumps({"cells": replay.cells}).encode())
+            result = grader._run_until_sure(submission, notebook, state.score if state else 0)
         if replay and result.status != "ok":
             steps = (replay.must_succeed.get(trouble["cell"]) for trouble in result.troubles)
             if failed_step := next(filter(None, steps), ""):

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import hashlib
 import os
 import shlex
-import stat
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -23,9 +21,9 @@ from labkit.lessons.cells.kernel_selection import selecting, with_variables
 from labkit.lessons.checks.state.inventory import selected_inventory
 from labkit.lessons.recording.capture import record_run, stream, used_variables
 from labkit.lessons.recording.command_line import CommandLine, flagged_files
-from labkit.lessons.recording.folder import MAX_FILES, read_file, work_files
+from labkit.lessons.recording.folder import MAX_FILES, read_version, work_paths
 from labkit.lessons.recording.recorded_ids import describe_pasted
-from labkit.lessons.recording.store import Store
+from labkit.lessons.recording.transcript import Transcript, known_files
 from labkit.practice.exam.attempt import ExamAttempt
 from labkit.practice.exam.definition import EXAM_FILE, Exam
 from labkit.records import exam_journal
@@ -42,12 +40,12 @@ class Recorder:
         self.exam = Exam.load(directory)
         self.directory = self.exam.folder
         make_private(self.directory)
-        self._store = Store(self.directory / exam_journal.JOURNAL)
-        self.attempt = ExamAttempt(self._store.facts(), self.exam.minutes)
+        self._journal = Transcript(self.directory / exam_journal.JOURNAL)
+        self.attempt = ExamAttempt(self._journal.entries(), self.exam.minutes)
 
     def add(self, kind: str, **fields: Any) -> None:
         with exam_journal.writing(self.directory):
-            self.attempt.entries.append(self._store.add(kind, **fields))
+            self.attempt.entries.append(self._journal.add(kind, **fields))
 
     def ensure_time(self) -> None:
         if self.attempt.of_kind("finish"):
@@ -84,52 +82,32 @@ class Recorder:
         with selecting(selection):
             yield selection
 
-    def files(self, task: str) -> Iterator[tuple[str, os.stat_result]]:
-        """Yield the files that a task can use: those of the exam's directory, but no other's."""
+    def _paths(self, task: str) -> Iterator[str]:
+        """Yield the paths that a task can use: those of the exam's directory, but no other's."""
         others = {other.name for other in self.exam.tasks} - {task}
-        for path in work_files(self.directory, skipped=others):
-            if path not in (EXAM_FILE, exam_journal.JOURNAL):
-                with suppress(FileNotFoundError):  # an editor is replacing it
-                    yield path, (self.directory / path).lstat()
-
-    def _read(self, path: str, status: os.stat_result) -> bytes | None:
-        """Return a file's content. A link may lead to a file that is not the student's work."""
-        return read_file(self.directory / path) if stat.S_ISREG(status.st_mode) else None
+        paths = work_paths(self.directory, skipped=others)
+        return (path for path in paths if path not in (EXAM_FILE, exam_journal.JOURNAL, task))
 
     def given_digests(self, task: str) -> dict[str, str]:
         """Return the digests of a new task's files, which the grader has too."""
-        return {
-            path: _digest(self._read(path, status), status)
-            for path, status in self.files(task)
-            if path.startswith(f"{task}/")
-        }
+        paths = (path for path in self._paths(task) if path.startswith(f"{task}/"))
+        return {path: read_version(self.directory, path).digest for path in paths}
 
-    def record_files(self, task: str) -> None:
+    def record_files(self, task: str, **fields: Any) -> None:
         """Record the files that have changed before the deadline, however they were edited."""
         work = self.attempt.work_on(task)
-        digests = work[0]["files"] | {e["path"]: e["digest"] for e in work if e["kind"] == "file"}
+        known, until = work[0]["files"] | known_files(work), self.attempt.ends_at
+        with exam_journal.writing(self.directory):
+            entries = self._journal.record_files(
+                self.directory, self._paths(task), known, until=until, task=task, **fields
+            )
+        self.attempt.entries += entries
         skipped = {entry["path"] for entry in work if entry["kind"] == "skipped"}
-        for count, (path, status) in enumerate(self.files(task)):
-            data = self._read(path, status) if count < MAX_FILES else None
-            digest = _digest(data, status)
-            if digests.pop(path, "") == digest or status.st_mtime > self.attempt.ends_at:
-                continue
-            with exam_journal.writing(self.directory):
-                content = "" if data is None else self._store.keep(data)
-            if content:
-                self._add_file(task, path, digest, content, status.st_mode)
-            elif path not in skipped and count <= MAX_FILES:
-                self.add("skipped", task=task, path=path)
-                limits = f"{MAX_FILES} regular files of 1 MiB each, and 30 MiB in all"
-                print(f"{path} is not recorded: an exam takes {limits}", file=sys.stderr)
-        for path, digest in digests.items():
-            if digest and time.time() < self.attempt.ends_at:
-                self._add_file(task, path, "", "", 0)
+        for entry in entries:
+            if entry["kind"] == "skipped" and entry["path"] not in skipped:
+                limits = f"{MAX_FILES} files of 1 MiB each, and 30 MiB in all"
+                print(f"{entry['path']} is not recorded: an exam takes {limits}", file=sys.stderr)
         self._record_written(task)
-
-    def _add_file(self, task: str, path: str, digest: str, content: str, mode: int) -> None:
-        version = {"digest": digest, "content": content, "is_executable": bool(mode & stat.S_IXUSR)}
-        self.add("file", task=task, path=path, data="", **version)
 
     def _record_written(self, task: str) -> None:
         """Record the Markdown cells of a task's notebook, and when they were saved."""
@@ -165,6 +143,7 @@ class Recorder:
                     yield step
             finally:
                 release()
+                self.record_files(task, by=step)
 
     def working_directory(self) -> Path:
         """Return the working directory within the exam's. Raises Conflict outside it."""
@@ -176,11 +155,6 @@ class Recorder:
             "an exam is running, and only work in its directory is recorded",
             hint=f"cd {shlex.quote(str(self.directory))}; or, to end the exam: %lab exam finish",
         )
-
-
-def _digest(data: bytes | None, status: os.stat_result) -> str:
-    content = hashlib.sha256(data or b"").hexdigest()[:16]
-    return f"{content} {status.st_size} {status.st_mode & stat.S_IXUSR}"
 
 
 def run_in_exam(

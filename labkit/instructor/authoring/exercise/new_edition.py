@@ -17,7 +17,7 @@ from labkit.base.files.text_files import read_text
 from labkit.instructor.authoring.exercise.editions import label_handouts
 from labkit.instructor.authoring.exercise.incident_mistakes import incident_mistakes, offers_of
 from labkit.lessons.checks.exercise import Exercise
-from labkit.lessons.recording.incident_restarts import INCIDENT_LINE
+from labkit.lessons.recording.incident_lines import INCIDENT_LINE
 from labkit.practice.drills.incident_solution import worked_variants
 from labkit.records.course.course_directory import builtin_course
 from labkit.records.course.edition_archive import pack

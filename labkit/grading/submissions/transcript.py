@@ -1,0 +1,52 @@
+"""A handed-in transcript: the notebook that is replayed if the student's own earns less.
+
+A student can edit it, just like their notebook, and it gains them as little. Its seed is the
+notebook's, its given cells are restored, and the checks stay outside the sandbox.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
+
+from labkit.grading.submissions.given_cells import restore_given_cells
+from labkit.lessons.checks.exercise import Exercise, Limits
+from labkit.records.course.notebook_file import Attachment, Notebook
+
+TRANSCRIPT_FILE = "labkit-transcript.ipynb"
+METADATA_KEY = "labkit_transcript"
+"""In a transcript's metadata: its `exercise`, and the `unrecorded` files that it needs beside it."""
+_TIME_FACTOR = 3
+
+
+def _mark(notebook: Notebook) -> dict[str, Any]:
+    match notebook.document:
+        case {"metadata": {**metadata}} if isinstance(mark := metadata.get(METADATA_KEY), dict):
+            return mark
+    return {}
+
+
+def is_transcript_of(notebook: Notebook, exercise: str) -> bool:
+    return _mark(notebook).get("exercise") == exercise
+
+
+def protected(
+    transcript: Notebook, notebook: Notebook, exercise: Exercise
+) -> tuple[Notebook, list[str]]:
+    """Return a transcript with the given cells and `notebook`'s seed, and the undone edits."""
+    seeds = [cell for cell in notebook.code if "parameters" in cell.tags]
+    steps = [cell for cell in transcript.cells if "parameters" not in cell.tags]
+    seeded = replace(transcript, cells=(*seeds, *steps))
+    return restore_given_cells(seeded, exercise.editions(notebook))
+
+
+def first_files(transcript: Notebook, files: Sequence[Attachment]) -> tuple[Attachment, ...]:
+    """Return the handed-in files that a transcript's replay begins with. It writes the others."""
+    names = _mark(transcript).get("unrecorded")
+    return tuple(file for file in files if isinstance(names, list) and file.path in names)
+
+
+def transcript_limits(limits: Limits) -> Limits:
+    """Return the limits for a transcript, which has every attempt that the student made."""
+    return replace(limits, total_s=_TIME_FACTOR * limits.total_s)
