@@ -64,6 +64,11 @@ from labkit.grading.seen_marks import SeenMarks, compare_with_seen, seen_marks
 from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.grading.submissions.receipt import Receipt
+from labkit.grading.submissions.transcript import (
+    TRANSCRIPT_FILE,
+    TRANSCRIPT_TIME_FACTOR,
+    first_files,
+)
 from labkit.grading.submissions.upgrade import Provenance
 from labkit.grading.submissions.uploads import EXERCISE_LIMITS
 from labkit.grading.submissions.variants import variant_files
@@ -122,6 +127,8 @@ class Grader:
     variants: Mapping[str, VariantRecord] = field(default_factory=dict)
     """The variants to build and to judge, by incident. Without one, the seed selects it."""
     provenance: Provenance = field(default_factory=Provenance)
+    time_factor: int = 1
+    """How many times the notebook's time limit a replay may take."""
     _maximum: float = field(init=False, default=0.0)
 
     def __post_init__(self) -> None:
@@ -182,7 +189,12 @@ class Grader:
             grader = replace(
                 self, variants=self.variants_for(submission), provenance=submission.provenance
             )
-            result = grader._run_until_sure(submission, trusted)
+            if transcript := submission.transcript:
+                grader = replace(grader, time_factor=TRANSCRIPT_TIME_FACTOR)
+                result = grader._run_until_sure(submission, transcript)
+                result.notes.append(f"the replay is that of {TRANSCRIPT_FILE}")
+            else:
+                result = grader._run_until_sure(submission, trusted)
         result = compare_with_seen(result, self._seen_marks(notebook, submission.receipt))
         for path in submission.discarded:
             remark = f"the given file {path} was edited, and is graded as it was handed out"
@@ -222,8 +234,15 @@ class Grader:
         self, submission: Submission, notebook: Notebook, receipt: float | None = None
     ) -> GradedRun:
         result = self._result(submission)
-        evidence = self._run(notebook, result, submission.attachments, receipt)
+        files = submission.attachments
+        if submission.transcript:
+            files = first_files(submission.transcript, files)
+        evidence = self._run(notebook, result, files, receipt)
         return GradedRun(result, evidence.was_slowed, evidence.overload)
+
+    @property
+    def total_s(self) -> float:
+        return self.time_factor * self.limits.total_s
 
     @property
     def conditions(self) -> str:
@@ -241,6 +260,8 @@ class Grader:
             conditions += repr(submission.receipt.last_check)
         if submission.receipt and submission.receipt.judged_by.checks:
             conditions += repr(submission.receipt.judged_by)
+        if submission.transcript:
+            conditions += repr(submission.transcript)
         if submission.variants:
             conditions += repr(submission.variants)
         return submission_digest(submission, conditions + str(submission.receipt or ""))
@@ -400,7 +421,7 @@ class Grader:
         settler = None
         if exercise.lab:
             slowdown = SlowdownMeter(lab.daemon_pid()).factor
-            settler = Settler(observer, self.limits.total_s, self.cancelled, slowdown=slowdown)
+            settler = Settler(observer, self.total_s, self.cancelled, slowdown=slowdown)
             settler.min_stretch = lab.time_factor
             observer.stretch = settler.stretch
         scores = [check.score for check in saved_checks(notebook, exercise.name)]
@@ -484,7 +505,7 @@ class _Replay:
             self._lab.session,
             self._judge,
             self._pasted_ids(),
-            grader.limits.total_s,
+            grader.total_s,
             grader.after_cell,
             dict(grader.pauses),
         )
@@ -539,7 +560,9 @@ class _Replay:
 
     def _decide_mark(self) -> None:
         evidence, result = self.evidence, self.result
-        result.status, result.reason = decide(evidence, self.grader.limits)
+        result.status, result.reason = decide(
+            evidence, replace(self.grader.limits, total_s=self.grader.total_s)
+        )
         result.reason = without_own_paths(result.reason)
         if evidence.report is not None:
             result.report = report_json(evidence.report)

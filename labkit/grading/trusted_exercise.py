@@ -14,6 +14,7 @@ from pathlib import Path
 
 from labkit.base.errors import Forbidden, InvalidParameter
 from labkit.grading.submissions.original import original_exercise
+from labkit.grading.submissions.transcript import is_transcript_of
 from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.course_copy import learner_lab
 from labkit.records.course.course_directory import SOURCE, builtin_course, course_files
@@ -79,8 +80,10 @@ def _recognized(notebook: Notebook, submitted: Sequence[Path], stack: ExitStack)
     names = {directory.name for directory in submitted}
     for folder in sorted(exercise_files(), key=lambda folder: folder.name not in names):
         exercise = stack.enter_context(original_exercise(folder))
-        if exercise.shares_text(notebook) or (
-            folder.name in names and exercise.recognises(notebook)
+        if (
+            is_transcript_of(notebook, folder.name)
+            or exercise.shares_text(notebook)
+            or (folder.name in names and exercise.recognises(notebook))
         ):
             return exercise
     return None

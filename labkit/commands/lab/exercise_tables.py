@@ -1,5 +1,6 @@
 """The command lines of `%check`, `%hint`, `%handin`, `%rehearse`, `%lab again` and `%lab judge`."""
 
+from labkit.commands.grammar.dispatch import one_of
 from labkit.commands.grammar.tree import Command
 
 CHECK = Command(
@@ -11,7 +12,7 @@ EXERCISE is the name or the number of another exercise.""",
     "",
     operands=(0, None),
     flags="""
---add       | Put the commands that the notebook lacks into a new cell
+--add       | Put the commands that you typed in a terminal into a new cell
 --level int | Show this level of an exercise first, and wait only for it
 --stage int | Check only this stage of an exercise that has stages
 """,
@@ -29,14 +30,19 @@ CHECK is a part of a check's title. Without it, the hint is for the first check 
 --stage int | Give a hint for this stage of an exercise that has stages
 """,
 )
+TRANSCRIPT_FLAG = (
+    "--transcript string | Whether to hand in your transcript if it earns more: yes, no or ask"
+)
+VALIDATORS = {"transcript": one_of("yes", "no", "ask")}
 HANDIN = Command(
     "",
-    "[EXERCISE]",
+    "[OPTIONS] [EXERCISE]",
     """Save the notebook, pack it with its files, and show the mark that it gets in a new lab
 
 For more options, see `!labkit handin --help`.""",
     "",
     operands=(0, 1),
+    flags=TRANSCRIPT_FLAG,
 )
 REHEARSE = Command(
     "",

@@ -9,7 +9,7 @@ from labkit.lessons.checks.report_json import Points, ReportJson
 _ADVICE = (
     "The grader runs the saved cells from top to bottom in an empty lab. Save the notebook, and "
     "look for steps that you ran in a terminal, in another order, or in a cell that you have "
-    "since changed or deleted."
+    "since changed or deleted. Hand in can use the transcript of your work instead."
 )
 
 

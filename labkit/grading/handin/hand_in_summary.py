@@ -13,22 +13,18 @@ from labkit.lessons.checks.checklist import describe_losses
 from labkit.lessons.checks.checks import Verdict
 from labkit.lessons.checks.report import (
     Report,
-    Unsaved,
     describe_points,
-    first_code_line,
     format_points,
     name_cell,
-    unsaved_remarks,
 )
 
 _MAX_NAMES = 30
 _MAX_LINES = 8
 _MAX_FAILED_CELLS = 3
-_DROPPED = (
-    "Hand in had added these cells to your notebook. The file leaves them out, because it gets "
-    "more points without them:"
+_TRANSCRIPT = (
+    "The grader will replay your transcript, which the file holds beside your notebook: the "
+    "notebook alone does not repeat all of your work."
 )
-_UNSAVED = "Your lab recorded this, which the notebook does not repeat:"
 
 
 @dataclass
@@ -55,10 +51,10 @@ class HandIn:
     """The description of the progress file, if the course asks for one."""
     has_hints: bool = False
     """Whether the receipt counts any hint."""
-    added_cells: list[str] = field(default_factory=list)
-    """The code of the packed cells that Hand in itself has added to the notebook."""
-    dropped_cells: list[str] = field(default_factory=list)
-    """The code of the added cells that were left out of the file, because they lower the mark."""
+    replayed: str = "notebook"
+    """What earns the mark: "notebook" or "transcript"."""
+    omissions: list[str] = field(default_factory=list)
+    """What the transcript cannot repeat, if it was tried."""
 
     def warn_unless_current(self, has_run_since_saved: bool) -> None:
         """Add a note on when the notebook was saved, or a warning if code has run since then.
@@ -73,11 +69,11 @@ class HandIn:
         else:
             self.notes.append(f"the notebook is packed as you saved it at {self.saved_at}")
 
-    def text(self, live: Report, unsaved: Sequence[Unsaved]) -> str:
+    def text(self, live: Report) -> str:
         upload = Remark(f"Nothing has been sent. Upload this file: {self.archive}")
-        return self._card(live, unsaved, upload).text
+        return self._card(live, upload).text
 
-    def html(self, live: Report, unsaved: Sequence[Unsaved], *, in_vs_code: bool = False) -> str:
+    def html(self, live: Report, *, in_vs_code: bool = False) -> str:
         """Return the summary for the notebook, beside which the archive is."""
         if in_vs_code:  # a link would open the archive in an editor
             upload = Remark(
@@ -90,20 +86,20 @@ class HandIn:
                 "Nothing has been sent. Upload the file where your instructor collects work:",
                 download=Path(self.archive).name,
             )
-        return self._card(live, unsaved, upload).html
+        return self._card(live, upload).html
 
-    def _card(self, live: Report, unsaved: Sequence[Unsaved], upload: Remark) -> Card:
+    def _card(self, live: Report, upload: Remark) -> Card:
         name = Path(self.archive).name
         remarks = [Remark(f"⚠ {warning}") for warning in self.warnings]
-        remarks += [*self._causes(live, unsaved), *self._contents(), upload]
+        remarks += [*self._causes(live), *self._contents(), upload]
         if self.score is None:
             result = f"{name} is packed, but has no mark here"
             return Card("not judged", result, remarks=remarks, is_score=True)
         hint = ""
         if self.score < live.score:
             hint = (
-                f"Your lab has {format_points(live.score)}, but only the file counts. Its cells "
-                "run from the top in an empty lab without a network. Fix them, and hand in again. "
+                f"Your lab has {format_points(live.score)}, but only the file counts. It runs in "
+                "an empty lab without a network. Put the missing step into a cell, and hand in again. "
                 "Otherwise your instructor sees both marks, and decides."
             )
         live_scores = {
@@ -120,43 +116,43 @@ class HandIn:
             is_score=True,
         )
 
-    def _causes(self, live: Report, unsaved: Sequence[Unsaved]) -> list[Remark]:
+    def _causes(self, live: Report) -> list[Remark]:
         """Return what may explain a mark that is missing or not full."""
+        omissions = []
+        if self.omissions:
+            lines = _first(self.omissions, _MAX_NAMES)
+            omissions.append(Remark("Your transcript cannot repeat everything:", lines))
         if self.score is None:
             reason = Remark("You can still upload it. It could not be graded:", self.reason)
-            return [reason, *unsaved_remarks(_UNSAVED, unsaved)]
+            return [reason, *omissions]
         remarks = []
         has_ended_early = self.status not in ("ok", "partial")
         if has_ended_early:
             remarks.append(Remark(f"⚠ {self.status}: {self.reason}"))
         if self.score < live.score:
-            # Recorded work comes first, as the likelier cause. A cell may fail harmlessly, for
+            # What was not recorded comes first, as the likelier cause. A cell may fail harmlessly, for
             # example one that removes a first attempt's container.
-            remarks += unsaved_remarks(_UNSAVED, unsaved)
+            remarks += omissions
             directory = str(Path(self.archive).parent)
             for cell in self.differences:
-                remarks.append(_difference(cell, self._name(cell)))
+                remarks.append(_difference(cell, name_cell(cell)))
                 if directory in cell["source"]:
                     advice = f"The grader has no {directory}: use a path that begins with ./"
                     remarks.append(Remark(advice))
         if has_ended_early or live.score <= self.score < self.max:
             # The cells of a level that the student has skipped fail, and explain nothing.
             own = [c for c in self.failed_cells if has_ended_early or not c.get("is_unrun")]
+            if self.replayed == "transcript" and not has_ended_early:
+                own = []  # it has every failed try
             for failed in own[:_MAX_FAILED_CELLS]:
                 error = _excerpt(failed["error"])
-                remarks.append(Remark(f"{self._name(failed)} failed:", error, is_folded=True))
+                remarks.append(Remark(f"{name_cell(failed)} failed:", error, is_folded=True))
         return remarks
-
-    def _name(self, cell: CellDifference | FailedCell) -> str:
-        """Name a replayed cell, and say so if it is not the student's."""
-        is_added = first_code_line(cell.get("source", "")) in map(first_code_line, self.added_cells)
-        return name_cell(cell) + (", which Hand in added," if is_added else "")
 
     def _contents(self) -> list[Remark]:
         remarks = [Remark(f"Note: {note}.") for note in self.notes]
-        if self.dropped_cells:
-            lines = [first_code_line(code) for code in self.dropped_cells]
-            remarks.append(Remark(_DROPPED, _first(lines, _MAX_NAMES)))
+        if self.replayed == "transcript":
+            remarks.insert(0, Remark(_TRANSCRIPT))
         if self.hidden_points:
             remarks.append(Remark(f"Hidden checks are worth another {self.hidden_points:g}."))
         if self.written_points:

@@ -41,7 +41,7 @@ from labkit.lessons.checks.state.selected_api import SelectedApi
 from labkit.lessons.checks.state.waiting import SharedWaits
 from labkit.lessons.checks.state.world import World
 from labkit.lessons.progress.store import record_checks, record_mark
-from labkit.lessons.recording.exercise_history import notebook_file
+from labkit.lessons.recording.exercise_recorder import notebook_file
 from labkit.records.course.answers import answers_for
 from labkit.records.course.editions import Editions, edition_folder
 from labkit.records.course.exercise_settings import read_exercise_settings

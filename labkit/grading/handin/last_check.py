@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import json
 from contextlib import suppress
+from pathlib import Path
 
 from labkit.base.files.stored_file import replace_file
 from labkit.base.lab.paths import LabPaths
 from labkit.lessons.checks.report import Report
+from labkit.lessons.recording.lesson_transcript import LessonTranscript
 from labkit.records.course.judged_by import JudgedBy
 
 _FILE = "last-check.json"
@@ -43,3 +45,7 @@ def remember_check(report: Report, paths: LabPaths, *, only_if_better: bool = Fa
     record = report.judged_by.to_json() if report.judged_by else None
     with suppress(OSError):  # the result is still shown
         replace_file(paths.home / _FILE, json.dumps({report.exercise: scores, _RECORD: record}))
+        # The transcript's replay is judged at this point too, so a later cleanup costs nothing.
+        transcript = LessonTranscript(report.exercise, Path(), paths)
+        if transcript.path.exists():
+            transcript.add("check", score=report.score)

@@ -28,7 +28,6 @@ from labkit.grading.submissions.original import original_exercise
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.report_json import ReportJson
-from labkit.lessons.recording.exercise_history import ExerciseHistory
 from labkit.records.course.editions import edition_folder
 from labkit.records.course.notebook_file import Attachment
 from labkit.records.grader_mode import is_grading
@@ -81,8 +80,6 @@ def rehearse(selection: Selection, path: Path, exercise: Exercise, seed: int | N
         )
     with original_exercise(exercise.folder) as original:
         work = collect_work(path, original)
-        history = ExerciseHistory(None, original.name, path.absolute(), lab=selection.paths)
-        work.notebook = history.with_restarts(work.notebook)
         receipt = Attachment(RECEIPT_FILE, with_variants(Receipt(), path, selection.paths).encode())
         result, seed = grade_archive(selection, work.archive([receipt]), original, seed)
     if result.status != "ok":

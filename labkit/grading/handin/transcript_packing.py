@@ -9,12 +9,12 @@ import stat
 from base64 import b64decode, b64encode
 from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, replace
 
 from labkit.base.errors import LabkitError
 from labkit.grading.handin.packing import Work, credential_in
 from labkit.grading.handin.secret_values import RedactedWork, Supplied
-from labkit.grading.replay.transcript_notebook import TranscriptNotebook
+from labkit.grading.handin.transcript_offer import TranscriptOffer
+from labkit.grading.replay.transcript_notebook import TranscriptNotebook, only_shows
 from labkit.grading.sandbox.plan import LAB_HOME, LAB_RUN, STUDENT_HOME
 from labkit.grading.submissions.transcript import METADATA_KEY
 from labkit.lessons.checks.exercise import Exercise
@@ -22,38 +22,9 @@ from labkit.lessons.recording.folder import read_file
 from labkit.lessons.recording.lesson_transcript import LessonTranscript
 from labkit.lessons.recording.redaction import Secret, is_outside_login
 from labkit.lessons.recording.transcript import Entry
-from labkit.records.course.course_panel import PANEL_CELL
 from labkit.records.course.judged_by import with_record
 from labkit.records.course.markup import is_work
-from labkit.records.course.notebook_file import Attachment, notebook_text, parse_notebook
-
-
-@dataclass(frozen=True)
-class TranscriptOffer:
-    """What the student is asked: the marks with and without the transcript, and all that it holds."""
-
-    notebook_score: float | None
-    score: float
-    cells: list[str]
-    folded: list[int]
-    """The indices of the cells that only restore files and the kernel."""
-    warnings: list[str]
-
-    @property
-    def reason(self) -> str:
-        own = "no mark" if self.notebook_score is None else f"{self.notebook_score:g}"
-        return (
-            f"Run from the top, your notebook gets {own}. Your transcript gets {self.score:g}: it "
-            "repeats your cells, your commands and your files in their order, with every failed "
-            "try. Your instructor can read all of it. Your notebook stays as it is."
-        )
-
-    @property
-    def text(self) -> str:
-        return "\n\n".join([*self.cells, "-" * 72, self.reason, *(f"⚠ {w}" for w in self.warnings)])
-
-
-QUESTION = "Hand in this transcript with your notebook? [y/N] "
+from labkit.records.course.notebook_file import Attachment, Cell, notebook_text, parse_notebook
 
 
 class RecordedWork:
@@ -94,7 +65,11 @@ class RecordedWork:
         for entry in self._of_kind("start"):
             yield json.dumps(entry["answers"])
         for command in self._of_kind("command"):
-            own = [entry for entry in self._of_kind("input", "password") if entry["id"] == command["id"]]
+            own = [
+                entry
+                for entry in self._of_kind("input", "password")
+                if entry["id"] == command["id"]
+            ]
             yield os.fsdecode(b"".join(b64decode(entry.get("data", "")) for entry in own))
             for entry in own if is_outside_login(command["line"]) else ():
                 password = entry.get("password") or os.fsdecode(b64decode(entry["data"]))
@@ -128,30 +103,52 @@ class RecordedWork:
 
         entry = dict(entry)
         if entry["kind"] == "file" and stat.S_ISREG(entry["mode"]):
-            entry["data"] = b64encode(self.all_redacted.file(_attachment(entry), kept).data).decode()
+            entry["data"] = b64encode(
+                self.all_redacted.file(_attachment(entry), kept).data
+            ).decode()
         elif entry["kind"] == "input":
-            entry["data"] = b64encode(os.fsencode(text(os.fsdecode(b64decode(entry["data"]))))).decode()
+            entry["data"] = b64encode(
+                os.fsencode(text(os.fsdecode(b64decode(entry["data"]))))
+            ).decode()
         if "line" in entry:
             entry["line"] = shlex.join(map(text, shlex.split(entry["line"])))
         for key in entry.keys() & {"source", "password", "environment", "answers"}:
             entry[key] = _map_texts(text, entry[key])
         return entry
 
+    def offer(self, kept: Collection[Secret]) -> tuple[TranscriptOffer, list[str]]:
+        """Return the transcript as the student reads it, and what it cannot repeat."""
+        built = self.notebook(kept)[1]
+        cells = [cell["source"] for cell in built.cells]
+        # The given cells and labkit's own are shown only on request.
+        folded = [
+            index
+            for index, cell in enumerate(built.cells)
+            if cell["metadata"].keys() & {"jupyter", "nbgrader"}
+            or "repeat.begin(" in cell["source"]
+        ]
+        return TranscriptOffer(cells, folded), list(dict.fromkeys(built.omissions))
+
+    @property
+    def has_more(self) -> bool:
+        """Whether it holds a command, a cell or a version of a file that is not handed in anyway."""
+        return self._has_more(self._entries)
+
     @property
     def needs_consent(self) -> bool:
-        """Whether it holds anything that the student has neither agreed to, nor hands in anyway.
-
-        A transcript that only runs the notebook's cells on the given and the packed files does not.
-        """
+        """Whether it `has_more` since the student last agreed."""
         agreed = max((entry["count"] for entry in self._of_kind("agreed")), default=0)
+        return self._has_more(self._entries[agreed:])
+
+    def _has_more(self, entries: list[Entry]) -> bool:
         sources = {cell.normal for cell in (*self._notebook.code, *self._exercise.notebook.code)}
         files = {(file.path, file.data) for file in self._work.files}
-        for entry in self._entries[agreed:]:
+        for entry in entries:
             if entry["kind"] == "file" and (data := b64decode(entry["data"])):
                 is_given = read_file(self._exercise.folder / entry["path"]) == data
                 is_known = is_given or (entry["path"], data) in files
             elif entry["kind"] == "cell" and _is_step(entry):
-                is_known = replace(self._notebook.cells[0], source=entry["source"]).normal in sources
+                is_known = Cell("code", entry["source"]).normal in sources
             else:
                 is_known = entry["kind"] not in ("command", "edit") and not entry.get("answers")
             if not is_known:
@@ -165,8 +162,7 @@ class RecordedWork:
 
 def _is_step(entry: Entry) -> bool:
     if entry["kind"] == "cell":
-        is_status = entry["cell_id"] == PANEL_CELL and entry["source"] == "%lab status"
-        return is_work(entry["source"]) and not is_status
+        return is_work(entry["source"]) and not only_shows(entry)
     return bool(entry["kind"] == "command")
 
 

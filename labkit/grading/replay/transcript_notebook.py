@@ -110,7 +110,8 @@ class TranscriptNotebook:
 
     def _add_entry(self, entry: Entry) -> None:
         kind, step = entry["kind"], entry.get("id", "")
-        self._variables = entry.get("variables", {}) if "cwd" in entry else self._variables
+        if step:
+            self._variables = entry.get("variables", self._variables)
         if kind == "start" and entry.get("answers"):
             lines = [f"answer({key!r}, {value!r})" for key, value in entry["answers"].items()]
             self._add("\n".join(["# Recorded earlier\nfrom labkit import answer", *lines]))
@@ -119,11 +120,15 @@ class TranscriptNotebook:
         elif kind == "command" and step in self._timeline:
             self._add_command(self._timeline[step])
         elif kind == "command" and self._commands[step].line.is_idle:
-            self._add_text(f"    $ {indent(shlex.join(self._commands[step].line.masked()), '    ')[4:]}")
+            self._add_text(
+                f"    $ {indent(shlex.join(self._commands[step].line.masked()), '    ')[4:]}"
+            )
         elif kind == "end" and self._endings.get(step):
             self._add_typed(self._commands[step], self._endings[step])
         elif kind == "edit" and step not in self._commands:  # a cell has opened the editor
-            self._add_command(TimedCommand(TypedCommand(step, shlex.split(entry["line"]), status=0)))
+            self._add_command(
+                TimedCommand(TypedCommand(step, shlex.split(entry["line"]), status=0))
+            )
         elif kind in ("file", "skipped"):
             self._add_file(entry)
         elif kind == "kernel" and not self.is_blank:
@@ -134,16 +139,14 @@ class TranscriptNotebook:
         elif kind == "check":
             self._add_check()
             # The grader waits longer for a lab that earns less than this.
-            self._add_output({MIME_TYPE: {"exercise": self._exercise.name, "score": entry["score"]}})
+            self._add_output(
+                {MIME_TYPE: {"exercise": self._exercise.name, "score": entry["score"]}}
+            )
 
     def _has_acted(self, run: Entry) -> bool:
         """Return False for a run of a cell if the record shows that it has changed nothing."""
-        source = run["source"]
-        if self._ends.get(run["id"], {}).get("is_idle", not is_work(source)):
-            return False
-        if run["cell_id"] != PANEL_CELL or not is_work(source):
-            return True
-        return not _SHOWING_BUTTON.match(source) and not _only_prints(source)
+        is_idle = self._ends.get(run["id"], {}).get("is_idle", not is_work(run["source"]))
+        return not is_idle and not only_shows(run)
 
     def _position(self, run: Entry) -> int | None:
         """Return the index of the exercise's code cell that a step ran, if it ran one."""
@@ -175,7 +178,9 @@ class TranscriptNotebook:
         given = None
         if original and _is_given(original):
             if replace(original, source=source).normal != original.normal:
-                self.omissions.append(f"the given cell {original.grade_id!r} runs as it is handed out")
+                self.omissions.append(
+                    f"the given cell {original.grade_id!r} runs as it is handed out"
+                )
             source = original.source
             if position in self._given:
                 self._given.remove(position)
@@ -194,9 +199,13 @@ class TranscriptNotebook:
 
     def _interrupts(self, run: Entry) -> list[float]:
         """Return the seconds after which a cell was interrupted, or its kernel was killed."""
-        times = [e["at"] for e in self._entries if e["kind"] == "interrupt" and e["id"] == run["id"]]
+        times = [
+            e["at"] for e in self._entries if e["kind"] == "interrupt" and e["id"] == run["id"]
+        ]
         if not times and run["id"] not in self._ends:
-            later = (e["at"] for e in self._entries if e["kind"] == "kernel" and e["at"] > run["at"])
+            later = (
+                e["at"] for e in self._entries if e["kind"] == "kernel" and e["at"] > run["at"]
+            )
             times = [min(next(later, float("inf")), run["at"] + _UNKNOWN_DURATION_S)]
         return [round(at - run["at"], 1) for at in times]
 
@@ -222,7 +231,9 @@ class TranscriptNotebook:
 
     def _prepare(self, step: str, cwd: str, producer: str = "") -> None:
         self._enter(cwd)
-        changed = [e for e in self._entries if e["kind"] == "file" and e.get("by") in (step, producer)]
+        changed = [
+            e for e in self._entries if e["kind"] == "file" and e.get("by") in (step, producer)
+        ]
         if changed:
             self._calls.append(f"repeat.watch({', '.join(repr(e['path']) for e in changed)})")
 
@@ -240,7 +251,9 @@ class TranscriptNotebook:
         if is_given:
             is_edited = not mode or (stat.S_ISREG(mode) and self._exercise.is_edited(name, data))
             if entry["kind"] == "file" and is_edited and not is_steps:
-                self.omissions.append(f"the given file {name} was changed, and is graded as handed out")
+                self.omissions.append(
+                    f"the given file {name} was changed, and is graded as handed out"
+                )
         elif entry["kind"] == "skipped" or (path.startswith("..") and stat.S_ISDIR(mode)):
             if not is_steps:
                 self.omissions.append(f"the file {path} was not recorded")
@@ -326,12 +339,12 @@ class TranscriptNotebook:
         return text.encode(errors="surrogateescape")
 
 
-def _only_prints(source: str) -> bool:
-    try:
-        argv = shlex.split(source.removeprefix("%").removeprefix("lab "))
-    except ValueError:
+def only_shows(run: Entry) -> bool:
+    """Return whether a run is that of a button in the course panel which only shows something."""
+    if run["cell_id"] != PANEL_CELL or not is_work(run["source"]):
         return False
-    return len(argv) > 1 and CommandLine(argv).only_prints
+    argv = run["source"].removeprefix("%").removeprefix("lab ").split()
+    return bool(_SHOWING_BUTTON.match(run["source"])) or CommandLine(argv).only_prints
 
 
 def _is_given(cell: Cell) -> bool:

@@ -30,15 +30,16 @@ from labkit.grading.submissions.receipt import (
     Receipt,
 )
 from labkit.grading.submissions.students import COURSE_FOLDERS, StudentFiles, candidate_files
+from labkit.grading.submissions.transcript import TRANSCRIPT_FILE, is_transcript_of, protected
 from labkit.grading.submissions.uploads import Upload, file_limits, names_of, read_attachments
 from labkit.grading.submissions.variants import saved_variants
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.solution_calls import solution_call
 from labkit.records.course.given_files import OWN_FILES
-from labkit.records.course.notebook_file import Attachment, Notebook
+from labkit.records.course.notebook_file import Attachment, parse_notebook
 
 _TIMESTAMP = re.compile(rb"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:\.\d+)?( UTC)?")
-_RECORDS = (RECEIPT_FILE, PROGRESS_FILE, "timestamp.txt")
+_RECORDS = (RECEIPT_FILE, PROGRESS_FILE, TRANSCRIPT_FILE, "timestamp.txt")
 
 
 @dataclass(frozen=True)
@@ -103,6 +104,7 @@ def _with_files(
 ) -> tuple[Submission, dict[Parts, str]]:
     """Add the files beside the notebook. Also return why the replay lacks any of the student's."""
     submission = _with_variants(_with_records(submission, beside))
+    submission = _with_transcript(submission, beside.pop(TRANSCRIPT_FILE, None), exercise)
     given = {path: upload for path, upload in sorted(beside.items()) if exercise.provides(path)}
     own = {path: upload for path, upload in beside.items() if path not in given}
     attached = read_attachments(own, file_limits(exercise))
@@ -110,7 +112,7 @@ def _with_files(
     doubts = (*submission.doubts, *_file_doubts(attached.problems))
     # The solution calls labkit's solver itself, so a copy of it would be listed twice.
     if not has_reason(submission.doubts, ReasonKind.SOLUTION):
-        doubts += _solution_calls(submission.notebook, attachments, exercise)
+        doubts += _solution_calls(submission, attachments, exercise)
     discarded = tuple(path for path, upload in given.items() if _is_edited(path, upload, exercise))
     reasons = {beside[path].source: reason for path, reason in attached.left_out.items()}
     for path, upload in given.items():
@@ -193,13 +195,15 @@ def _file_doubts(texts: Sequence[str]) -> tuple[ReviewReason, ...]:
 
 
 def _solution_calls(
-    notebook: Notebook | None, files: Sequence[Attachment], exercise: Exercise
+    submission: Submission, files: Sequence[Attachment], exercise: Exercise
 ) -> tuple[ReviewReason, ...]:
     """Return a doubt for the cells, and for each script, that call labkit's own solutions."""
-    if notebook is None:
+    if (notebook := submission.notebook) is None:
         return ()
     given = "\n".join(cell.source for cell in exercise.for_notebook(notebook).notebook.code)
     texts = {"a cell": "\n".join(exercise.own_code(notebook))}
+    if submission.transcript and submission.transcript is not notebook:
+        texts["the transcript"] = "\n".join(cell.source for cell in submission.transcript.code)
     for file in files:
         if file.is_executable or file.path.endswith((".py", ".sh")):
             texts[file.path] = file.data.decode(errors="replace")
@@ -236,6 +240,28 @@ def _with_records(submission: Submission, beside: dict[str, Upload]) -> Submissi
         return replace(submission, receipt=Receipt.parse(_read_record(receipt)))
     except InvalidParameter as error:
         return submission.with_doubt(ReasonKind.FILES, error.message)
+
+
+def _with_transcript(
+    submission: Submission, upload: Upload | None, exercise: Exercise
+) -> Submission:
+    """Add the transcript, if the receipt says that it has earned the mark, or it came alone."""
+    notebook, receipt = submission.notebook, submission.receipt
+    if notebook is None or exercise.files_only:
+        return submission
+    if is_transcript_of(notebook, exercise.name):
+        return replace(submission, transcript=notebook)
+    if receipt is None or receipt.replayed != "transcript":
+        return submission
+    try:
+        if upload is None:
+            raise InvalidParameter("the file is missing")
+        transcript, edits = protected(parse_notebook(upload.read()), notebook, exercise)
+    except InvalidParameter as error:
+        text = f"the notebook is replayed instead of {TRANSCRIPT_FILE}: {error.message}"
+        return submission.with_doubt(ReasonKind.FILES, text)
+    doubts = _file_doubts([f"in the transcript, {edit}" for edit in edits])
+    return replace(submission, transcript=transcript, doubts=(*submission.doubts, *doubts))
 
 
 def _with_variants(submission: Submission) -> Submission:

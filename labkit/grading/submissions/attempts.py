@@ -17,6 +17,7 @@ from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.given_cells import restore_given_cells
 from labkit.grading.submissions.origin import Origin, Parts
 from labkit.grading.submissions.receipt import Receipt
+from labkit.grading.submissions.transcript import is_transcript_of
 from labkit.grading.submissions.upgrade import Provenance, upgrade_hand_in
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.similarity import is_distinctive
@@ -80,6 +81,8 @@ class Submission:
     """The modification time of its newest file, on disk or in its archive."""
     earlier: tuple[Submission, ...] = field(default=(), repr=False)
     """The older attempts in the same download that the platform tells apart, oldest first."""
+    transcript: Notebook | None = field(default=None, repr=False)
+    """What is replayed instead of `notebook`, with its given cells restored."""
 
     @property
     def provenance(self) -> Provenance:
@@ -91,7 +94,7 @@ class Submission:
 
     def is_blank(self, exercise: Exercise) -> bool:
         """Return whether the student has neither written a cell nor changed an editable file."""
-        if self.notebook is not None and not exercise.is_blank(self.notebook):
+        if self.transcript or (self.notebook is not None and not exercise.is_blank(self.notebook)):
             return False
         edition = exercise.for_notebook(self.notebook)
         return not any(
@@ -193,7 +196,7 @@ def _parse_candidate(candidate: CandidateFile, exercise: Exercise) -> _ParsedCan
         notebook,
         "",
         named,
-        exercise.recognises(notebook),
+        is_transcript_of(notebook, exercise.name) or exercise.recognises(notebook),
         exercise.is_blank(notebook),
         exercise.is_solution(notebook),
         exercise.shares_text(notebook),

@@ -40,6 +40,8 @@ class Receipt:
     """The seed that the student's copy of the course drew, if it drew one."""
     judged_by: JudgedBy = field(default=JudgedBy(labkit=__version__), repr=False, compare=False)
     """What gave `score`."""
+    replayed: str = field(default="notebook", repr=False, compare=False)
+    """Which file the grader replays: the "notebook", or the "transcript" beside it."""
 
     def encode(self) -> bytes:
         packed_at = datetime.now(UTC).isoformat(timespec="seconds")
@@ -65,7 +67,10 @@ class Receipt:
             seed = fields.get("drawn_seed")
             seed = None if seed is None else int(seed)
             maximum, judged_by = _points(fields["max"]), JudgedBy.parse(fields)
-            return cls(score, maximum, paths, last_check, hints, variants, seed, judged_by)
+            replayed = "transcript" if fields.get("replayed") == "transcript" else "notebook"
+            return cls(
+                score, maximum, paths, last_check, hints, variants, seed, judged_by, replayed
+            )
         except (ValueError, LookupError, TypeError, OverflowError, RecursionError):
             raise InvalidParameter(f"{RECEIPT_FILE} is damaged") from None
 

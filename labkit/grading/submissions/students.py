@@ -19,6 +19,7 @@ from labkit.grading.submissions.attempts import (
 from labkit.grading.submissions.downloads import common_directories, split_download
 from labkit.grading.submissions.file_kinds import ARCHIVE_SUFFIX, EXPORTS, looks_like_notebook
 from labkit.grading.submissions.origin import unread_late_mark
+from labkit.grading.submissions.transcript import TRANSCRIPT_FILE
 from labkit.grading.submissions.uploads import Upload
 from labkit.lessons.checks.exercise import Exercise
 
@@ -192,6 +193,9 @@ def _group(uploads: Sequence[Upload], depth: int, exercise: Exercise) -> dict[st
 
 
 def candidate_files(student: str, files: StudentFiles, exercise: Exercise) -> list[CandidateFile]:
+    notebooks = [upload for upload in files.uploads if upload.is_notebook and not upload.is_hidden]
+    # A transcript belongs to the notebook beside it, and is graded by itself only without one.
+    notebooks = [upload for upload in notebooks if upload.parts[-1] != TRANSCRIPT_FILE] or notebooks
     return [
         CandidateFile(
             student,
@@ -202,8 +206,8 @@ def candidate_files(student: str, files: StudentFiles, exercise: Exercise) -> li
             upload.origin,
             upload.source,
         )
-        for upload in files.uploads
-        if upload.is_notebook and not upload.is_hidden and (label := "/".join(upload.parts))
+        for upload in notebooks
+        if (label := "/".join(upload.parts))
     ]
 
 

@@ -11,13 +11,14 @@ from dataclasses import replace
 from typing import Any
 
 from labkit.grading.submissions.given_cells import restore_given_cells
-from labkit.lessons.checks.exercise import Exercise, Limits
+from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.notebook_file import Attachment, Notebook
 
 TRANSCRIPT_FILE = "labkit-transcript.ipynb"
 METADATA_KEY = "labkit_transcript"
 """In a transcript's metadata: its `exercise`, and the `unrecorded` files that it needs beside it."""
-_TIME_FACTOR = 3
+TRANSCRIPT_TIME_FACTOR = 3
+"""A transcript has every attempt that the student made, and so takes longer than a notebook."""
 
 
 def _mark(notebook: Notebook) -> dict[str, Any]:
@@ -45,8 +46,3 @@ def first_files(transcript: Notebook, files: Sequence[Attachment]) -> tuple[Atta
     """Return the handed-in files that a transcript's replay begins with. It writes the others."""
     names = _mark(transcript).get("unrecorded")
     return tuple(file for file in files if isinstance(names, list) and file.path in names)
-
-
-def transcript_limits(limits: Limits) -> Limits:
-    """Return the limits for a transcript, which has every attempt that the student made."""
-    return replace(limits, total_s=_TIME_FACTOR * limits.total_s)

@@ -5,24 +5,27 @@ from __future__ import annotations
 import json
 import os
 import re
+import select
 import signal
 import subprocess
 import sys
+import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from itertools import takewhile
 from pathlib import Path
+from subprocess import PIPE
 from typing import TYPE_CHECKING, Any, cast
 
 from labkit.base.errors import CommandError, InvalidParameter
+from labkit.base.output.sanitize import for_terminal
 from labkit.base.polling import wait_until
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.flags import Flags
 from labkit.commands.grammar.tree import Command
-from labkit.commands.lab.exercise_tables import AGAIN, CHECK, HANDIN, HINT, REHEARSE
+from labkit.commands.lab.exercise_tables import AGAIN, CHECK, HANDIN, HINT, REHEARSE, VALIDATORS
 from labkit.grading.replay.progress import PREFIX
 from labkit.jupyter.magics.exercise_setup import ExerciseSetup
 from labkit.jupyter.magics.kernel_lab import KernelLab, run_practice
@@ -44,7 +47,6 @@ if TYPE_CHECKING:
 
 
 _SAVE_TIMEOUT_S = 15.0
-_PROGRESS = re.compile(rf"(?m)^{PREFIX}(.*)\n")
 
 
 def run_check(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
@@ -60,7 +62,7 @@ def run_check(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
         stage = flags["stage"] if flags.given("stage") else None
         _start_lab_if_selected(notebook)
         exercise, failed_pulls = names[0] if names else None, []
-        if not names and _setup(notebook).history is not None:
+        if not names and _setup(notebook).recorder is not None:
             _show_unapplied(notebook)
             exercise, failed_pulls = _own_exercise(notebook), _setup(notebook).missing_images
         report = instant.check(
@@ -71,11 +73,11 @@ def run_check(notebook: NotebookKernel, text: str, *, keep: bool) -> Any:
             selection=notebook.selection,
         )
         remember_check(report, notebook.selection.paths)
-        reports.append(_with_history(notebook, report))
+        reports.append(_with_pasted_ids(notebook, report))
         if is_unattended(notebook.shell) and is_enabled() and not lab_at(notebook.selection.paths):
             surface.err("This lab may hold earlier work. For a mark: papermill --engine labkit\n")
         if flags["add"] and notebook.pipeline.mode != "grader":
-            _add_missing_cell(notebook, reports[0], surface)
+            _add_typed_commands(notebook, surface)
         return 0
 
     _run(notebook, "%check", CHECK, text, work)
@@ -149,7 +151,7 @@ def _run(
     """Call `work` with a line's flags and operands, or show the help."""
 
     def run(surface: NotebookSurface) -> int:
-        line = parse_command_line(program, table, notebook.parse(text).words, surface)
+        line = parse_command_line(program, table, notebook.parse(text).words, surface, VALIDATORS)
         return work(surface, *line) if line else 0
 
     notebook.guard(run, keep=False)
@@ -252,7 +254,7 @@ def run_again(notebook: NotebookKernel, words: list[str], surface: NotebookSurfa
         return _start_again_up_to(notebook, line[0]["up-to"])
     if work := _outside_exercise(notebook, "again"):
         return work(surface)
-    if _setup(notebook).history is None:
+    if _setup(notebook).recorder is None:
         raise InvalidParameter(
             "cannot start again: this notebook has no chapter, exercise or drill",
             hint="run it in a lesson; `labkit reset` empties all labs",
@@ -272,38 +274,34 @@ def _own_exercise(notebook: NotebookKernel) -> str | None:
     """Return the directory of this notebook's exercise, which `%cd` does not change."""
     from labkit.grading.exercise_lookup import find_exercise
 
-    history = _setup(notebook).history
-    if history is None:
+    recorder = _setup(notebook).recorder
+    if recorder is None:
         return None
-    return str(history.edition(find_exercise(None, history.path.parent)))
+    return str(recorder.edition(find_exercise(None, recorder.path.parent)))
 
 
-def _with_history(notebook: NotebookKernel, report: Any) -> Any:
-    """Return a report with the work that the grader will not see, and the pasted IDs."""
-    history = _setup(notebook).history
-    if history is None or history.exercise != report.exercise or report.target:
+def _with_pasted_ids(notebook: NotebookKernel, report: Any) -> Any:
+    """Return a report with the pasted IDs, which the notebook then stores for the grader."""
+    recorder = _setup(notebook).recorder
+    if recorder is None or recorder.exercise != report.exercise or report.target:
         return report
-    unsaved, pasted = history.compare()
-    return replace(report, unsaved=tuple(unsaved) if report.score else (), pasted=tuple(pasted))
+    return replace(report, pasted=tuple(recorder.pasted_ids()))
 
 
-def _add_missing_cell(notebook: NotebookKernel, report: Any, surface: NotebookSurface) -> None:
-    """Insert the missing code below this cell, as far as one cell can hold it."""
-    from labkit.lessons.checks.report import TERMINAL
+def _add_typed_commands(notebook: NotebookKernel, surface: NotebookSurface) -> None:
+    """Insert a cell below this one, with the typed commands that the notebook lacks."""
+    from labkit.lessons.recording.typed_cells import missing_commands
 
-    codes = [work.code for work in report.unsaved if work.code and work.reason != TERMINAL]
-    if history := _setup(notebook).history:
-        codes += [code for _, code in history.terminal_work().offered]
+    recorder = _setup(notebook).recorder
+    codes = missing_commands(recorder.transcript, recorder.saved_text()) if recorder else []
     if not codes:
         surface.out("There are no missing commands to add.\n")
         return
-    lines = list(takewhile(lambda code: not code.startswith("%%"), codes)) or codes[:1]
-    notebook.shell.set_next_input("\n".join(lines))
-    rest = " Then run %check --add again for the rest." if len(lines) < len(codes) else ""
+    notebook.shell.set_next_input("\n".join(codes))
     surface.out(
-        "The new cell below has the missing code. Your lab has run it already: move the cell to "
-        f"where it belongs, and save the notebook.{rest} Your instructor can read all of it, also "
-        "any password.\n"
+        "The new cell below has the commands that you typed. Your lab has run them already: move "
+        "them to where they belong, and save the notebook. Your instructor can read all of it, "
+        "also any password.\n"
     )
 
 
@@ -361,41 +359,59 @@ def run_handin(notebook: NotebookKernel, text: str) -> None:
     if _is_replayed(notebook) and "--help" not in text:
         return
 
-    def work(_: NotebookSurface, _flags: Flags, args: list[str]) -> int:
+    def work(_: NotebookSurface, flags: Flags, args: list[str]) -> int:
         from labkit.grading.exercise_lookup import find_exercise
         from labkit.grading.handin import instant
         from labkit.grading.handin.hand_in_summary import HandIn
         from labkit.grading.handin.last_check import remember_check
-        from labkit.lessons.recording.exercise_history import ExerciseHistory
+        from labkit.lessons.recording.exercise_recorder import ExerciseRecorder
 
         notebook.selection = notebook.pipeline.stage(KernelLab).end_visit(notebook.selection)
-        history = _setup(notebook).history
-        # The history has the notebook's directory also after `%cd`.
-        directory = history.path.parent if history else Path.cwd()
+        recorder = _setup(notebook).recorder
+        # The recorder has the notebook's directory also after `%cd`.
+        directory = recorder.path.parent if recorder else Path.cwd()
         folder = find_exercise(args[0] if args else None, directory)
-        history = history or ExerciseHistory(
+        recorder = recorder or ExerciseRecorder(
             notebook.shell, folder.name, lab=notebook.selection.paths
         )
-        history.lab = notebook.selection.paths  # the cell may have begun in a visited lab
+        recorder.lab = notebook.selection.paths  # the cell may have begun in a visited lab
         output = os.urandom(8).hex()
-        saved_path = _save_notebook(notebook, directory, output, history.compare()[1])
-        path = history.path = saved_path or history.path
+        saved_path = _save_notebook(notebook, directory, output, recorder.pasted_ids())
+        path = recorder.path = saved_path or recorder.path
         live = instant.check(str(edition_folder(folder, path)), selection=notebook.selection)
-        unsaved = history.compare()[0]
         remember_check(live, notebook.selection.paths, only_if_better=True)
         show_progress = partial(show, name=output, update=True)
-        outcome = HandIn(
-            **_run_json("handin", ["--exercise", str(folder), str(path)], show_progress)
-        )
-        history.has_lower_mark = outcome.score is not None and outcome.score < live.score
+        options = ["--transcript", flags["transcript"] or "ask", "--exercise", str(folder)]
+        answer = partial(_ask_for_transcript, notebook, output)
+        outcome = HandIn(**_run_json("handin", [*options, str(path)], show_progress, answer))
         if not saved_path:
-            outcome.warn_unless_current(history.has_run_since_saved())
-        html = outcome.html(live, unsaved, in_vs_code=in_vs_code())
+            outcome.warn_unless_current(recorder.transcript.has_run_since_saved(path))
+        html = outcome.html(live, in_vs_code=in_vs_code())
         show("", name=output, update=True)
-        show(outcome.text(live, unsaved), html)  # a new output: VS Code can lose an update
+        show(outcome.text(live), html)  # a new output: VS Code can lose an update
         return 0
 
     _run(notebook, "%handin", HANDIN, text, work)
+
+
+def _ask_for_transcript(notebook: NotebookKernel, output: str, fields: dict[str, Any]) -> str:
+    """Show the transcript, and return the reply. JupyterLab's extension asks in a dialog."""
+    from labkit.grading.handin.transcript_offer import QUESTION, TranscriptOffer
+
+    offer = TranscriptOffer(**fields)
+    dialog = {"paragraphs": offer.paragraphs, "cells": offer.cells, "folded": offer.folded}
+    notebook.shell.display_pub.publish(
+        {"text/plain": for_terminal(offer.text)},
+        metadata={"labkit": {"transcript": dialog}},
+        transient={"display_id": output},
+        update=True,
+    )
+    try:
+        return input(QUESTION)
+    except EOFError:
+        return "no"
+    finally:  # a saved notebook must not take it to the instructor
+        show("", name=output, update=True)
 
 
 def _save_notebook(
@@ -435,7 +451,7 @@ def run_rehearse(notebook: NotebookKernel, text: str) -> None:
         from labkit.grading.exercise_lookup import find_exercise
         from labkit.grading.handin import instant
         from labkit.grading.handin.comparison import describe_rehearsal
-        from labkit.lessons.recording.exercise_history import notebook_file
+        from labkit.lessons.recording.exercise_recorder import notebook_file
 
         folder = find_exercise()
         path = args[0] if args else notebook_file(folder.name, notebook.shell)
@@ -450,31 +466,63 @@ def run_rehearse(notebook: NotebookKernel, text: str) -> None:
 
 
 def _run_json(
-    name: str, args: list[str], show_progress: Callable[[str], object] = print
+    name: str,
+    args: list[str],
+    show_progress: Callable[[str], object] = print,
+    answer: Callable[[dict[str, Any]], str] = lambda _: "no",
 ) -> dict[str, Any]:
-    """Run `labkit NAME --json` in a child process, which keeps the grader out of the kernel."""
+    """Run `labkit NAME --json` in a child process, which keeps the grader out of the kernel.
+
+    `answer` gets the transcript that it offers, and returns the student's reply.
+    """
+    from labkit.grading.handin.transcript_offer import OFFER_PREFIX
+
     command = [sys.executable, "-P", "-m", "labkit.cli", name, "--json", *args]
-    started, output, errors = time.monotonic(), "", ""
-    with subprocess.Popen(
-        command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, start_new_session=True
-    ) as process:
+    started, stage, errors = time.monotonic(), "", ""
+    with (
+        tempfile.TemporaryFile() as output,
+        subprocess.Popen(
+            command, stdin=PIPE, stdout=output, stderr=PIPE, bufsize=0, start_new_session=True
+        ) as process,
+    ):
+        assert process.stdin is not None
+        assert process.stderr is not None
         try:
-            while process.returncode is None:
-                try:
-                    output, errors = process.communicate(timeout=1)
-                except subprocess.TimeoutExpired as running:
-                    stages = _PROGRESS.findall((running.stderr or b"").decode(errors="replace"))
-                    if stages:
-                        seconds = time.monotonic() - started
-                        show_progress(f"Packed. Grading the file: {stages[-1]}… ({seconds:.0f} s)")
+            for line in _lines(process.stderr.fileno()):
+                if line.startswith(OFFER_PREFIX):
+                    reply = answer(json.loads(line.removeprefix(OFFER_PREFIX)))
+                    process.stdin.write(f"{reply}\n".encode(errors="replace"))
+                    stage = ""
+                elif line.startswith(PREFIX):
+                    stage = line.removeprefix(PREFIX).strip()
+                elif line:
+                    errors += line
+                elif stage:
+                    seconds = time.monotonic() - started
+                    show_progress(f"Packed. Grading the file: {stage}… ({seconds:.0f} s)")
         except KeyboardInterrupt:
             process.send_signal(signal.SIGINT)  # it removes its lab before it exits
             process.communicate()
             raise
-    if process.returncode:
-        reason = _PROGRESS.sub("", errors).strip()
-        raise CommandError(reason or f"labkit {name} exited with {process.returncode}")
-    return dict(json.loads(output))
+        if process.wait():
+            raise CommandError(errors.strip() or f"labkit {name} exited with {process.returncode}")
+        output.seek(0)
+        return dict(json.load(output))
+
+
+def _lines(descriptor: int) -> Iterator[str]:
+    """Yield a pipe's lines until it is closed, and "" once a second."""
+    rest, next_tick = b"", time.monotonic() + 1
+    while True:
+        if select.select([descriptor], [], [], max(next_tick - time.monotonic(), 0))[0]:
+            data = os.read(descriptor, 1 << 16)
+            *lines, rest = (rest + (data or b"\n")).split(b"\n")
+            yield from (line.decode(errors="replace") + "\n" for line in lines)
+            if not data:
+                return
+        if time.monotonic() >= next_tick:
+            next_tick = time.monotonic() + 1
+            yield ""
 
 
 def _is_exercise(word: str) -> bool:

@@ -83,8 +83,8 @@ class SavedNames:
                 variables[name] = repr(value)
         return variables
 
-    def restore(self) -> None:
-        """Define the recorded names, except those that the shell has."""
+    def restore(self) -> list[str]:
+        """Define the recorded names that the shell lacks. Return those of environment variables."""
         names, namespace = self._read(), self._shell.user_ns
         set_variables(names["environment"])
         for name, text in names["variables"].items():
@@ -96,3 +96,4 @@ class SavedNames:
                     self._shell.ex(code)
             except Exception as error:  # noqa: BLE001 - it is the learner's code
                 print(f"cannot restore `{name}`; run its cell again: {error}", file=sys.stderr)
+        return list(names["environment"])

@@ -33,7 +33,7 @@ from labkit.records.labs.labs import is_enabled
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
 
-    from labkit.lessons.recording.exercise_history import ExerciseHistory
+    from labkit.lessons.recording.exercise_recorder import ExerciseRecorder
 
 
 _JUDGING = ("%check", "%handin", "%rehearse")
@@ -75,7 +75,7 @@ class ExerciseSetup(Stage):
         self._has_images = False
         self._has_drawn_seed = False
         self.missing_images: list[str] = []
-        self.history: ExerciseHistory | None = None
+        self.recorder: ExerciseRecorder | None = None
         self._wants_lab = self._has_begun = False
         self._running: tuple[str, dict[str, str], bool] | None = None
         """The running cell's source, the environment before it, and whether it is given."""
@@ -84,15 +84,15 @@ class ExerciseSetup(Stage):
 
     def _read(self, folder: Path) -> None:
         from labkit.lessons.cells.lesson_entry import entry_of
-        from labkit.lessons.recording import exercise_history
+        from labkit.lessons.recording import exercise_recorder
         from labkit.records.course.notebook_file import read_notebook
 
         self._entry = entry_of(self._shell)
         self._entry.read_selection()
-        self.history = exercise_history.ExerciseHistory(
+        self.recorder = exercise_recorder.ExerciseRecorder(
             self._shell, folder.name, lab=self._entry.selection.paths
         )
-        folder = self.history.edition(folder)
+        folder = self.recorder.edition(folder)
         self._number = folder.name.partition("-")[0]
         try:
             self._settings = read_exercise_settings(folder)
@@ -109,20 +109,20 @@ class ExerciseSetup(Stage):
 
     def directory(self) -> Path:
         """Return the directory with the exercise's files, or else the working directory."""
-        return self._entry.notebook_directory() if self.history else Path()
+        return self._entry.notebook_directory() if self.recorder else Path()
 
     def asks_for_lab(self) -> bool:
         """Return whether the running cell is in an exercise's notebook, not in one beside it."""
         cell = CellRun.of(self._shell)
         if BEGIN_LINE.search(cell.source):
             return True
-        if self.history is None:
+        if self.recorder is None:
             return False
         if self._settings.get("files_only") or self._pipeline.mode == "exam":
             # A milestone is checked where the project runs, and an exam's task has its lab.
-            return is_attended(self._shell) and has_begin_line(self.history.path)
+            return is_attended(self._shell) and has_begin_line(self.recorder.path)
         if is_attended(self._shell):
-            return is_exercise_notebook(self.history.path)
+            return is_exercise_notebook(self.recorder.path)
         return cell.source.strip() in self._given_ids  # papermill does not name its notebook
 
     def begin(self, name: str, selection: Selection) -> None:
@@ -132,8 +132,8 @@ class ExerciseSetup(Stage):
         if not is_enabled() or self._has_begun:
             begin_lesson(self._shell, selection)
             return
-        if self.history:
-            self._enter_own_lab(self.history)
+        if self.recorder:
+            self._enter_own_lab(self.recorder)
         elif is_unattended(self._shell):
             raise InvalidParameter(
                 f"cannot run the exercise {name} in {Path.cwd()}, which is not its directory",
@@ -145,75 +145,76 @@ class ExerciseSetup(Stage):
             self._read(folder)
             self.install()
 
-    def _enter_own_lab(self, history: ExerciseHistory) -> None:
+    def _enter_own_lab(self, recorder: ExerciseRecorder) -> None:
         if not self._number.isdecimal():  # week-1 and week-2 are two exercises
-            self._number = history.exercise
+            self._number = recorder.exercise
         # Beside it, the files that a solution writes would go to the students.
-        folder = history.path.parent
+        folder = recorder.path.parent
         is_authors = (folder / "checks.py").exists() and not (folder / HANDOUT).exists()
         if is_attended(self._shell):
             from labkit.lessons.copy.adoption import adopt
 
             # A Jupyter server has done this already, but VS Code opens the file itself.
             with suppress(LabkitError, OSError):  # the exercise works with any seed
-                self._has_drawn_seed |= adopt(history.path) is not None
-        self._entry.needs_copy = is_authors and history.path.name == "solution.ipynb"
-        self._entry.notebook = history.path
+                self._has_drawn_seed |= adopt(recorder.path) is not None
+        self._entry.needs_copy = is_authors and recorder.path.name == "solution.ipynb"
+        self._entry.notebook = recorder.path
         self._entry.enter(f"exercise:{self._number}", own_lab=True)
         self._has_begun = True
-        self._begin_history(history)
+        self._begin_recording(recorder)
         lab = self._entry.lab
-        if lab and lab.is_temporary and history.path.parent == lab.directory:
-            history.make_exports_portable()
+        if lab and lab.is_temporary and recorder.path.parent == lab.directory:
+            recorder.make_exports_portable()
         if self._entry.needs_copy:
             print(
                 f"The solution runs in a temporary lab and on a copy of its files: {Path.cwd()}. "
                 "Restart the kernel after you change a given file."
             )
         if self._entry.lab:
-            SavedNames(self._shell, self._entry.lab.paths.home).restore()
+            names = SavedNames(self._shell, self._entry.lab.paths.home)
+            recorder.restored_variables = names.restore()
 
     def _require_drawn_seed(self, cell: CellRun) -> None:
         """Raise Conflict while the editor shows the notebook as it was before it got its seed."""
-        if not self._has_drawn_seed or self.history is None or seed_in(cell.source) is not None:
+        if not self._has_drawn_seed or self.recorder is None or seed_in(cell.source) is not None:
             return
         from labkit.grading.submissions.given_cells import notebook_seed
         from labkit.records.course.notebook_file import read_notebook
 
-        if self._shell.user_ns.get("seed") != notebook_seed(read_notebook(self.history.path)):
+        if self._shell.user_ns.get("seed") != notebook_seed(read_notebook(self.recorder.path)):
             raise Conflict(
-                f"{self.history.path.name} now has your own seed, which this editor does not show",
+                f"{self.recorder.path.name} now has your own seed, which this editor does not show",
                 hint="close the notebook without saving, open it again, and run it from the top",
             )
 
-    def _begin_history(self, history: ExerciseHistory) -> None:
+    def _begin_recording(self, recorder: ExerciseRecorder) -> None:
         # A solution's author goes on editing the notebook and the checks where they are.
         is_copy = self._entry.needs_copy
-        directory = history.path.parent if is_copy else self._entry.notebook_directory()
-        history.begin_in(self._entry.selection.paths, directory)
+        directory = recorder.path.parent if is_copy else self._entry.notebook_directory()
+        recorder.begin_in(self._entry.selection.paths, directory)
 
     def start_again(self) -> str:
         """Run `%lab again`, and return what to tell the learner. Raises LabkitError."""
         self._entry.start_again(f"exercise:{self._number}")
         self._has_images = False
-        if self._entry.lab is None or self.history is None:
+        if self._entry.lab is None or self.recorder is None:
             return "Removed what the given cells created. What you created stays in your own lab."
         # Leaving the lab drops a DOCKER_HOST that names one of its old nodes.
         lab = self._entry.lab
         publish(self._entry.selection.in_lab(lab.own).in_lab(lab.paths))
-        self._begin_history(self.history)
+        self._begin_recording(self.recorder)
         return "The exercise's lab is empty. Your cells, answers and files are unchanged."
 
     def install(self) -> None:
         """Add the stage. The cell that loads labkit is a given one, and may end here."""
         self._pipeline.add(self)
-        if self.history:
+        if self.recorder:
             self._wants_lab = self.asks_for_lab()
             if self._wants_lab:
                 with suppress(LabkitError):  # the cell tries again, and reports it
-                    self.begin(self.history.exercise, CellRun.of(self._shell).selection)
-            self.history.install()
-            self._supply_seed(self.history.path)
+                    self.begin(self.recorder.exercise, CellRun.of(self._shell).selection)
+            self.recorder.install()
+            self._supply_seed(self.recorder.path)
         sources = self._shell.user_ns.get("_ih", ())
         selection = CellRun.of(self._shell).selection
         if not self._wants_lab and (self._is_in_exercise() or upgrade.has_exercise_seed(sources)):
@@ -240,12 +241,12 @@ class ExerciseSetup(Stage):
         if self._pipeline.mode == "grader" or is_nbgrader_running():
             return True
         name = Path(os.getenv("JPY_SESSION_NAME", "")).name
-        return bool(self.history and (not name or self.history.exercise in name))
+        return bool(self.recorder and (not name or self.recorder.exercise in name))
 
     def uninstall(self) -> None:
         """Remove the stage."""
-        if self.history:
-            self.history.uninstall()
+        if self.recorder:
+            self.recorder.uninstall()
         self._pipeline.remove(self.slot)
         self._acting.close()
 
@@ -290,8 +291,6 @@ class ExerciseSetup(Stage):
         if is_given or is_answer:
             self._entry.enter(f"exercise:{self._number}")
             begin_lesson(self._shell, self._entry.selection)
-            if self.history:
-                self.history.lab = self._entry.selection.paths
         if is_given:
             self._acting.callback(self._entry.note_directory)
         elif is_answer or not cell.id:

@@ -52,7 +52,7 @@ class _FirstCells(Stage):
         if self._may_resume and self._name == "notebooks":
             self._resume_chapter(CellRun.of(self._shell))
         elif self._may_resume and is_attended(self._shell):
-            from labkit.lessons.recording.exercise_history import notebook_file
+            from labkit.lessons.recording.exercise_recorder import notebook_file
 
             self._may_resume = False
             if is_exercise_notebook(Path(notebook_file(self._name, self._shell))):

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from labkit.client import inherited
 from labkit.client.lab_selection import find_lab
 from labkit.client.selection import Selection
 from labkit.grading.submissions.given_cells import notebook_seed
-from labkit.jupyter.magics.exercise_setup import ExerciseSetup
 from labkit.lessons.cells.kernel_selection import publish
-from labkit.lessons.cells.pipeline import pipeline_of
 from labkit.lessons.checks.card import Card
 from labkit.lessons.tutor.guide import guide_of, read_along
 from labkit.records.course.course_panel import TOUR_LAB
@@ -20,21 +18,6 @@ from labkit.records.course.notebook_file import read_notebook
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
-
-
-def publish_terminal_cells(shell: InteractiveShell, notebook_name: str) -> None:
-    """Send the cells that would repeat the work that an exercise's notebook lacks."""
-    history = pipeline_of(shell).stage(ExerciseSetup).history
-    offer: dict[str, Any] = {"cells": [], "gaps": []}
-    if history:
-        history.path = history.path.with_name(notebook_name)  # it may have been renamed
-        work = history.offer()
-        offer = {
-            "cells": work.offered,
-            "gaps": work.omissions,
-            "has_overwritten": work.has_second_offer,
-        }
-    shell.display_pub.publish({"application/json": offer})
 
 
 def detour_card(shell: InteractiveShell) -> Card | None:

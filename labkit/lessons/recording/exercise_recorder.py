@@ -25,7 +25,7 @@ from labkit.records import exam_journal
 from labkit.records.course.course_panel import PANEL_CELL
 from labkit.records.course.editions import edition_folder
 from labkit.records.course.markup import is_work
-from labkit.records.course.notebook_file import Attachment
+from labkit.records.course.notebook_file import Attachment, read_notebook
 from labkit.views.common.output import VS_CODE_FILE
 
 if TYPE_CHECKING:
@@ -101,12 +101,17 @@ class ExerciseRecorder(Stage):
 
     def pasted_ids(self) -> list[dict[str, Any]]:
         """Return the records of the IDs in the notebook's code, which `recorded_ids` explains."""
-        code, pasted = "", {}
+        code, pasted = self.saved_text(), {}
         with suppress(OSError, LabkitError):
-            code = self.path.read_text("utf-8", "replace")
             for entry in self.transcript.entries():
                 pasted |= {record["text"]: record for record in entry.get("pasted", ())}
         return [record for text, record in pasted.items() if text in code]
+
+    def saved_text(self) -> str:
+        """Return the text of the saved notebook's cells, or "" if it cannot be read."""
+        with suppress(LabkitError):
+            return "\n".join(cell.source for cell in read_notebook(self.path).cells)
+        return ""
 
     def start_cell(self, cell: CellRun) -> None:
         if self._is_running or not cell.is_in_history:  # `install` may have begun it
@@ -148,7 +153,7 @@ class ExerciseRecorder(Stage):
                 transcript.begin()  # the cell may have been Start again
                 for at in self._interrupts:
                     transcript.add("interrupt", id=self._step, at=at)
-                outcome = {"status": int(has_failed), "is_idle": is_idle, "cwd": transcript.cwd()}
+                outcome = {"status": int(has_failed), "is_idle": is_idle, **transcript.context()}
                 transcript.add("end", id=self._step, **outcome)
                 transcript.snapshot(by=self._step)
         self.lab = publish(replace(cell.selection, cell_run="")).paths

@@ -7,6 +7,7 @@ import shlex
 import sys
 from base64 import b64encode
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
@@ -20,6 +21,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.client.lesson_labs import boot_report
 from labkit.client.lesson_variables import recorded_variables
 from labkit.client.selection import Selection
+from labkit.lessons.cells.lesson_entry import current_directory
 from labkit.lessons.checks.state.inventory import selected_inventory
 from labkit.lessons.recording.capture import record_run, stream, used_variables
 from labkit.lessons.recording.command_line import CommandLine
@@ -28,7 +30,10 @@ from labkit.lessons.recording.recorded_ids import describe_pasted
 from labkit.lessons.recording.transcript import Entry, Transcript, known_files
 from labkit.lessons.recording.upgrade import TRANSCRIPT_VERSION, upgrade_history
 from labkit.records.course.answers import answers_for
+from labkit.records.course.course_panel import PANEL_CELL
 from labkit.records.course.editions import HANDOUT
+from labkit.records.course.markup import is_work
+from labkit.records.course.notebook_file import read_notebook
 from labkit.records.labs.labs import lab_at
 
 
@@ -91,16 +96,26 @@ class LessonTranscript(Transcript):
             if resume["time"] > max(since, default=0):
                 self.add("resume")
         self.snapshot(named)
-        variables = {name: text for name, text in recorded_variables(self.lab.home).items() if text}
-        self.add(kind, id=step, cwd=self.cwd(), root=str(self.root), variables=variables, **fields)
+        self.add(kind, id=step, root=str(self.root), **self.context(), **fields)
         return step
 
-    def cwd(self) -> str:
-        """Return the working directory, relative to the lesson's."""
-        try:
-            return os.path.relpath(Path.cwd(), self.root)
-        except FileNotFoundError:
-            return "."
+    def has_run_since_saved(self, notebook: Path) -> bool:
+        """Return whether code has run that the notebook's file does not have yet."""
+        runs = {}
+        with suppress(OSError, LabkitError):
+            saved_at, saved = notebook.stat().st_mtime, read_notebook(notebook).cells
+            for entry in self.entries():
+                is_cell = entry["kind"] == "cell" and entry["cell_id"] != PANEL_CELL
+                if is_cell and entry["at"] > saved_at and is_work(entry["source"]):
+                    runs[entry["cell_id"] or entry["id"]] = entry["source"]
+            return not {cell.source for cell in saved}.issuperset(runs.values())
+        return False
+
+    def context(self) -> dict[str, Any]:
+        """Return the working directory, relative to `root`, and variables such as `port`."""
+        variables = {name: text for name, text in recorded_variables(self.lab.home).items() if text}
+        cwd = os.path.relpath(current_directory() or self.root, self.root)
+        return {"cwd": cwd, "variables": variables}
 
 
 def warn_unrecorded(error: Exception) -> None:
@@ -131,7 +146,7 @@ def record_typed(
             step = transcript.begin_step("command", named.values(), **fields)
         else:
             transcript.begin()
-            transcript.add("command", id=step, cwd=transcript.cwd(), **fields)
+            transcript.add("command", id=step, **transcript.context(), **fields)
     except (OSError, LabkitError) as error:
         warn_unrecorded(error)
         return run(selection)

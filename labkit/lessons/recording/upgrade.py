@@ -107,7 +107,9 @@ def _stored_commands(owner: str, lab: LabPaths) -> dict[str, _Command]:
     return commands
 
 
-def _command_of_0_7(start: OwnershipEntry, old: Sequence[OwnershipEntry], lab: LabPaths) -> _Command:
+def _command_of_0_7(
+    start: OwnershipEntry, old: Sequence[OwnershipEntry], lab: LabPaths
+) -> _Command:
     """Read a command's own file. Without it, only the history's masked line is known."""
     detail = start.detail
     line = shlex.join(detail.get("argv", [start.name, "…"]))
@@ -123,7 +125,9 @@ def _command_of_0_7(start: OwnershipEntry, old: Sequence[OwnershipEntry], lab: L
         gap = {"kind": "gap", "id": start.step, "reason": "its record, or the key to it, is lost"}
         return [command, *([gap] if is_lost else [])], {}
     command["line"] = shlex.join(fields["argv"])
-    command |= {key: fields[key] for key in ("named", "environment", "variables", "stdin", "stdout")}
+    command |= {
+        key: fields[key] for key in ("named", "environment", "variables", "stdin", "stdout")
+    }
     files = {
         name: _version(None if f["data"] is None else b64decode(f["data"]), f["is_executable"])
         for name, f in fields["files"].items()

@@ -40,7 +40,13 @@ from labkit.lessons.checks.state.errors import CannotJudge
 from labkit.lessons.checks.state.world import World
 from labkit.lessons.recording.command_line import CommandLine
 from labkit.practice.drills.catalog.shop import PAGE, WRONG_PAGE
-from labkit.practice.drills.cleanup import file_entry, is_named_after, owner_of, remove_drill, trash_edited
+from labkit.practice.drills.cleanup import (
+    file_entry,
+    is_named_after,
+    owner_of,
+    remove_drill,
+    trash_edited,
+)
 from labkit.practice.drills.drill import DEPLOY_SCRIPT, Drill
 from labkit.practice.drills.model import Need, Variant
 from labkit.practice.drills.relapse import RelapseRecord

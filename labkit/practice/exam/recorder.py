@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from labkit.base.errors import Conflict, InvalidParameter
+from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
 from labkit.base.files.private_directory import make_private
 from labkit.client import inherited
 from labkit.client.lesson_labs import hold, release
@@ -143,7 +143,8 @@ class Recorder:
                     yield step
             finally:
                 release()
-                self.record_files(task, by=step)
+                with suppress(SystemFailure):  # the step has run, and the next one reports this
+                    self.record_files(task, by=step)
 
     def working_directory(self) -> Path:
         """Return the working directory within the exam's. Raises Conflict outside it."""

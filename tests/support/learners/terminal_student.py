@@ -24,7 +24,6 @@ from tests.course.conftest import ROOT
 from .imperfect_learner import open_notebook
 
 PROGRAMS = {"compose": "docker compose", "host": "labkit host", "lab": "labkit"}
-OFFER = "from labkit.jupyter.magics.panel_requests import publish_terminal_cells as _offer\n"
 VARIABLES = "{k: v if type(v) is int else str(v) for k, v in globals().items() if k[0] != '_'}"
 STRAY = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: stray}\n"
 
@@ -88,7 +87,7 @@ class TerminalStudent:
         return type_script(self.setup, script, self.path.parent, keys)
 
     def solve(self, *, in_cells=False):
-        """Give the model answers, include the typed commands, and return Check's report."""
+        """Give the model answers, and return Check's report."""
         solution = ROOT / "exercises" / self.path.stem / "solution.ipynb"
         for cell in nbformat.read(solution, 4).cells:
             if cell.cell_type != "code" or cell.source.startswith(("%check", "%handin")):
@@ -106,8 +105,6 @@ class TerminalStudent:
             return {check["state"] for check in reports[-1]["checks"]} <= {"passed", "ungradable"}
 
         assert wait_until(is_solved, 90, every_s=3), str(reports[-1])
-        assert self.include()["gaps"] == []
-        assert self.include()["cells"] == []
         return reports[-1]
 
     def run(self, cell_id, source=None):
@@ -127,20 +124,8 @@ class TerminalStudent:
         outputs = self.run(cell.id).outputs
         return next(o["data"][MIME_TYPE] for o in outputs if MIME_TYPE in o.get("data", {}))
 
-    def include(self):
-        """Do what "Include and hand in" does to the notebook, and return what it offered."""
-        shown = self.kernel.run(f"{OFFER}_offer(get_ipython(), {self.path.name!r})", "labkit-panel")
-        assert not shown.errors, shown.text
-        offer = shown.outputs[-1]["data"]["application/json"]
-        print(*(code for _, code in offer["cells"]), *offer["gaps"], sep="\n\n")
-        for above, code in reversed(offer["cells"]):
-            index = [cell.id for cell in self.notebook.cells].index(above)
-            self.notebook.cells.insert(index + 1, nbformat.v4.new_code_cell(code))
-        nbformat.write(self.notebook, self.path)
-        return offer
-
-    def hand_in(self):
-        argv = [sys.executable, "-m", "labkit.cli", "handin", "--json"]
+    def hand_in(self, *, options=("--transcript", "yes")):
+        argv = [sys.executable, "-m", "labkit.cli", "handin", "--json", *options]
         return json.loads(subprocess.check_output(argv, cwd=self.path.parent))
 
     def answer(self, cell_id, source):

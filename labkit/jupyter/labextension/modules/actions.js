@@ -7,7 +7,7 @@
 
 import { announce, plainText, spokenResults } from "./announcer.js";
 import { EXPERIMENT, isHeld, returnToStep, showDetour, wayBackIn } from "./detours.js";
-import { element, isVerdict, text } from "./elements.js";
+import { element, isVerdict } from "./elements.js";
 import { keyboardOf } from "./keyboard.js";
 import { afterLayout } from "./layout.js";
 import {
@@ -36,13 +36,6 @@ const SAVE_DELAY_MS = 1500;
 export const INCIDENT_AGAIN = "Start the incident again"; // as in records/course/course_panel.py
 const OUTDATED_BY_A_CELL = ["Check", "Start again", INCIDENT_AGAIN, EXPERIMENT];
 const NOT_RUN = "The selected cell has not run since you edited it. Check judges the lab, so run it with Shift+Enter.";
-const TYPED =
-  "The grader runs only the notebook. These cells repeat what you did in the terminal and the editor, " +
-  "with your mistakes and their corrections. To leave one out, delete its text.";
-const OVERWRITTEN =
-  "Your file got fewer points than your lab. This code ran in your lab, and is no longer in the notebook. " +
-  "Each cell goes where it ran. To leave one out, delete its text.";
-const SECRETS = "Your instructor can read everything that you include, also any password or key in it.";
 const BUSY_GRACE_MS = 500;
 const LEVEL_DELAY_MS = 100;
 const MAX_ABORTS = 3;
@@ -536,59 +529,8 @@ export class Actions {
     const panel = await this.#notebook();
     if (isRunning(panel)) throw new Error("A cell is still running. Wait for it or stop it, and then hand in.");
     await this.workspace.saveFiles();
-    if ((await this.#offerCells(panel, await this.#missingWork(panel), "Hand in without")) === "cancel") return;
-    await this.#runHandIn(panel);
-    // Only now is it known whether code that the student has overwritten mattered.
-    const offer = await this.#missingWork(panel);
-    if (offer.has_overwritten && (await this.#offerCells(panel, offer)) === "include") await this.#runHandIn(panel);
-  }
-
-  async #runHandIn(panel) {
     const index = panel.content.widgets.findLastIndex((cell) => sourceOf(cell).trim() === "%handin");
     await this.#runCell(panel, index < 0 ? this.#append(panel, "%handin") : index);
-  }
-
-  async #missingWork(panel) {
-    await panel.context.save();
-    const { run } = await this.#runner(panel, true);
-    const future = run(panelRequest("publish_terminal_cells", panel.context.path.split("/").at(-1)));
-    /** @type {{cells: [string, string][], gaps: string[], has_overwritten: boolean}} */
-    const offer = { cells: [], gaps: [], has_overwritten: false };
-    future.onIOPub = ({ content }) => Object.assign(offer, content.data?.["application/json"]);
-    await future.done;
-    return offer;
-  }
-
-  // Returns the student's choice: "include", "without" or "cancel".
-  async #offerCells(panel, { cells, gaps, has_overwritten }, withoutLabel = "") {
-    if (!cells.length && !gaps.length) return "without";
-    const notes = [has_overwritten ? OVERWRITTEN : TYPED, SECRETS, ...gaps.map((gap) => `⚠ ${gap}.`)];
-    const paragraphs = notes.map((note) => text("p", note));
-    const { Dialog, showDialog, Widget } = this.jupyter;
-    const fields = cells.map(([, code]) =>
-      element("textarea", { "aria-label": "Commands", spellcheck: "false" }, code),
-    );
-    const body = new Widget({ node: text("div.lkp-typed", paragraphs, fields) });
-    // A long command takes several rows, and the student must see all that they hand in.
-    const fitFields = () => {
-      for (const field of fields) field.style.minHeight = `${field.scrollHeight + 2}px`;
-    };
-    body.onAfterAttach = fitFields;
-    body.node.addEventListener("input", fitFields);
-    const include = Dialog.okButton({ label: "Include and hand in" });
-    const without = withoutLabel ? [Dialog.cancelButton({ label: withoutLabel })] : [];
-    const { button } = await showDialog({
-      title: has_overwritten ? "Include code that the notebook has lost?" : "Include your work in the terminal?",
-      body,
-      buttons: [Dialog.cancelButton(), ...without, include],
-    });
-    if (button.label !== include.label) return button.label === withoutLabel ? "without" : "cancel";
-    // Several may follow the same cell, so the last is inserted first.
-    for (const [index, [above]] of [...cells.entries()].reverse()) {
-      const code = fields[index].value;
-      if (code.trim()) panel.model.sharedModel.insertCell(indexOfCell(panel, above) + 1, codeCell(code));
-    }
-    return "include";
   }
 
   #append({ model }, source) {

@@ -8,6 +8,7 @@ import zipfile
 from types import SimpleNamespace
 
 import pytest
+from labkit.lessons.recording.exercise_history import ExerciseHistory
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
 from labkit.base.lab.paths import LabPaths
@@ -21,7 +22,6 @@ from labkit.lessons.checks.checks import CheckResult
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.report import Report, Unsaved
 from labkit.lessons.recording import terminal_cells
-from labkit.lessons.recording.exercise_history import ExerciseHistory
 from labkit.records.course.answers import record
 from labkit.records.course.judged_by import JudgedBy
 from tests.lab.grading import tiny
