@@ -77,7 +77,7 @@ class Selection:
     owner: str | None = None
     """`OWNER/STEP`, or "" for the user, or None for the open chapter. See `actor`."""
     cell_run: str = ""
-    """`OWNER/RUN` while a cell or a typed command of an exercise runs."""
+    """The ID of the lesson's cell or typed command that is running, and is recorded as a whole."""
 
     @classmethod
     def from_environment(cls, variables: Mapping[str, str] = ENVIRONMENT) -> Selection:

@@ -8,13 +8,13 @@ Suppose that an exercise gives 4 points for a web server, and Ada types this in 
 
     docker run -d --name web nginx
 
-1. Her lab records the command. She presses Check, which shows 4 points, and then Hand in. That
-   offers her a cell that repeats the command (`labkit.lessons.recording`), replays the notebook on
-   her machine, and packs it with a *receipt* of the marks that she was shown
-   (`labkit.grading.handin`).
+1. Her lab records the command in its *transcript* (`labkit.lessons.recording`). She presses Check,
+   which shows 4 points, and then Hand in. On her machine, her notebook earns 0 and the transcript
+   4. She agrees to pack both, with a *receipt* that names the transcript and the marks that she
+   was shown (`labkit.grading.handin`).
 2. The instructor runs `labkit grade`. `submissions` finds her files among the class's, and restores
    the cells that the exercise gave her, in case she has edited them.
-3. `runner.Grader` opens an empty lab in a `labkit.grading.sandbox`, and runs her cells there
+3. `runner.Grader` opens an empty lab in a `labkit.grading.sandbox`, and runs the transcript there
    (`replay`). The exercise's checks find the container, and give 4 points. `reports.status` names
    the outcome.
 4. Had the replay earned less than the 4 that she saw, `two_runs` would ask for a second replay, and

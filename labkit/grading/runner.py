@@ -68,6 +68,7 @@ from labkit.grading.submissions.transcript import (
     TRANSCRIPT_FILE,
     TRANSCRIPT_TIME_FACTOR,
     first_files,
+    own_steps,
 )
 from labkit.grading.submissions.upgrade import Provenance
 from labkit.grading.submissions.uploads import EXERCISE_LIMITS
@@ -294,6 +295,8 @@ class Grader:
         """Return the cells that a student wrote, and the editable text files that they changed."""
         exercise = self.exercise.for_notebook(submission.notebook)
         texts = list(exercise.own_code(submission.notebook)) if submission.notebook else []
+        if submission.transcript and submission.transcript is not submission.notebook:
+            texts = list(dict.fromkeys([*texts, *own_steps(submission.transcript)]))
         room = EXERCISE_LIMITS.size  # a project's vendored code would swamp the comparison
         for file in submission.attachments:
             if (room := room - len(file.data)) < 0:

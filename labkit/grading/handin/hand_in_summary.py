@@ -99,8 +99,8 @@ class HandIn:
         if self.score < live.score:
             hint = (
                 f"Your lab has {format_points(live.score)}, but only the file counts. It runs in "
-                "an empty lab without a network. Put the missing step into a cell, and hand in again. "
-                "Otherwise your instructor sees both marks, and decides."
+                "an empty lab without a network. Put the missing step into a cell, and hand in "
+                "again. Otherwise your instructor sees both marks, and decides."
             )
         live_scores = {
             result.check.name: result.score
@@ -130,8 +130,8 @@ class HandIn:
         if has_ended_early:
             remarks.append(Remark(f"⚠ {self.status}: {self.reason}"))
         if self.score < live.score:
-            # What was not recorded comes first, as the likelier cause. A cell may fail harmlessly, for
-            # example one that removes a first attempt's container.
+            # What was not recorded comes first, as the likelier cause. A cell may fail harmlessly,
+            # for example one that removes a first attempt's container.
             remarks += omissions
             directory = str(Path(self.archive).parent)
             for cell in self.differences:

@@ -41,7 +41,7 @@ class TranscriptOffer:
 def describe_gain(notebook: Result | None, transcript: Result | None) -> str:
     """Return why to hand in a transcript, given the two results, if this machine can grade."""
     if notebook is None or transcript is None:
-        return "Nothing can be graded on this machine, and your transcript has work that your notebook lacks."
+        return "This machine cannot grade, and your transcript has work that your notebook lacks."
     score = visible_score(notebook)
     own = "no mark" if score is None else format_points(score)
     better = format_points(visible_score(transcript) or 0)

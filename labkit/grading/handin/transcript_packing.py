@@ -131,7 +131,7 @@ class RecordedWork:
 
     @property
     def has_more(self) -> bool:
-        """Whether it holds a command, a cell or a version of a file that is not handed in anyway."""
+        """Whether it holds a command, a cell or a file's version that is not handed in anyway."""
         return self._has_more(self._entries)
 
     @property
@@ -171,7 +171,7 @@ def _attachment(entry: Entry) -> Attachment:
 
 
 def _without_credentials(entry: Entry) -> Entry:
-    """Leave out a version of a file that Hand in never packs. A private key gets a dummy instead."""
+    """Leave out a version of a file that Hand in never packs. A private key gets a dummy."""
     if entry["kind"] == "file":
         credential = credential_in(entry["path"], b64decode(entry["data"]))
         if credential not in ("", "a private key"):

@@ -2,9 +2,8 @@
 
 A mark never comes from a notebook's saved outputs, which a student can edit. The grader runs the
 cells again, from the top, and applies the exercise's checks (`labkit.lessons.checks`) to the
-result. Commands from a terminal take part because Hand in has turned them into cells
-(`labkit.lessons.recording`). The difficulty is that a program runs cells differently from a person.
-Take this notebook:
+result. Commands from a terminal take part as cells of a transcript (`transcript_notebook`). The
+difficulty is that a program runs cells differently from a person. Take this notebook:
 
     %docker service create --detach --name web --replicas 3 nginx
     %docker rm -f 3f2a9c1b7d4e

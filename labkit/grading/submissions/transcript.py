@@ -12,11 +12,13 @@ from typing import Any
 
 from labkit.grading.submissions.given_cells import restore_given_cells
 from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.recording.cell_source import HEADING_LINE, IMPORT
+from labkit.records.course.markup import is_work
 from labkit.records.course.notebook_file import Attachment, Notebook
 
 TRANSCRIPT_FILE = "labkit-transcript.ipynb"
 METADATA_KEY = "labkit_transcript"
-"""In a transcript's metadata: its `exercise`, and the `unrecorded` files that it needs beside it."""
+"""In a transcript's metadata: its `exercise`, and the `unrecorded` files that it needs too."""
 TRANSCRIPT_TIME_FACTOR = 3
 """A transcript has every attempt that the student made, and so takes longer than a notebook."""
 
@@ -40,6 +42,13 @@ def protected(
     steps = [cell for cell in transcript.cells if "parameters" not in cell.tags]
     seeded = replace(transcript, cells=(*seeds, *steps))
     return restore_given_cells(seeded, exercise.editions(notebook))
+
+
+def own_steps(transcript: Notebook) -> list[str]:
+    """Return the code that the student ran or typed, without the lines that labkit wrote."""
+    steps = (cell for cell in transcript.code if not cell.grade_id and is_work(cell.source))
+    codes = (HEADING_LINE.sub("", cell.normal).replace(IMPORT, "") for cell in steps)
+    return [code.strip() for code in codes if "repeat.begin(" not in code]
 
 
 def first_files(transcript: Notebook, files: Sequence[Attachment]) -> tuple[Attachment, ...]:

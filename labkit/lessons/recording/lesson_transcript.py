@@ -133,8 +133,8 @@ def record_typed(
 ) -> int:
     """Call `run`, record it as the command `line`, and return its exit status.
 
-    Of one that is never replayed, as in a chapter, only the line and its end are stored. Of one that
-    only prints, only the line is.
+    Of one that is never replayed, as in a chapter, only the line and its end are stored. Of one
+    that only prints, only the line is.
     """
     step, root = os.urandom(8).hex(), transcript.root
     fields = {"line": shlex.join(line.argv), "environment": {}}

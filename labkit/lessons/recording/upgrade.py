@@ -2,8 +2,8 @@
 
 Those releases kept an exercise's *history* in the ownership record: a `run` for each cell, a
 `command` and an `end` for each typed command, and an `effect` with the stamps of changed files. The
-rest of a command was in `typed-commands/`: since 0.8.0 in one store, and before in a file of its own.
-0.6.0 had only a command's line, with each of its requests. These files stay as they are.
+rest of a command was in `typed-commands/`: since 0.8.0 in one store, and before in a file of its
+own. 0.6.0 had only a command's line, with each of its requests. These files stay as they are.
 
 Only a command's own files have earlier contents. Any other gets its present content, at the place
 where it last changed.
