@@ -7,13 +7,13 @@ import pytest
 
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.lab.paths import LabPaths
-from labkit.client.ownership import record
 from labkit.daemon.nodes.registry import Nodes
 from labkit.grading.handin.upgrade_kept_points import upgrade_passes
 from labkit.host.image.store.upgrade import upgrade_snapshot_record
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.copy.manifest import FORMAT, read_manifest
-from labkit.lessons.recording.typed_history import read_history
+from labkit.lessons.recording.lesson_transcript import LessonTranscript
+from labkit.lessons.recording.typed_command import read_commands
 from labkit.practice.drills.upgrade import upgrade_incident_record
 from labkit.practice.drills.variants import find_offer
 from labkit.practice.exam.attempt import ExamAttempt
@@ -62,7 +62,9 @@ def write(path, stored):
 
 def test_the_records_of_0_10_open(tmp_path):
     run_release(RELEASES["0.10.0"], WRITE_RECORDS, tmp_path)
-    [command] = read_history("history:07", LabPaths.from_environment()).commands.values()
+    transcript = LessonTranscript("07", tmp_path, LabPaths.from_environment())
+    transcript.begin()
+    [command] = read_commands(transcript.entries()).values()
     assert (command.argv, command.status, command.omissions) == (["docker", "stop", "web"], 0, [])
     named = upgrade_incident_record(
         read_incident("volumes", LabPaths.from_environment()), find_offer("volumes")
@@ -95,14 +97,13 @@ def test_a_copy_goes_back_and_forth_but_is_not_taken_from_a_later_labkit(tmp_pat
 async def test_a_later_record_is_not_taken_for_a_damaged_one(paths, later):
     for path in ("incidents/volumes.json", "nodes.json", record_path(paths, "shop")):
         write(paths.home / path, later)
-    record.add(
-        record.OwnershipEntry.event("history:07", "7c1f", "command", later),
-        paths=LabPaths.from_environment(),
-    )
+    transcript = LessonTranscript("07", paths.home, paths)
+    transcript.path.parent.mkdir()
+    transcript.add("start", **later)
     for read in (
         lambda: read_incident("volumes", LabPaths.from_environment()),
         lambda: read_records(paths),
-        lambda: read_history("history:07", LabPaths.from_environment()),
+        transcript.entries,
         lambda: upgrade_passes({"01/box": later}, SimpleNamespace(), {}, paths.home),
         lambda: upgrade_snapshot_record(later, paths.home / "snapshot.json"),
     ):

@@ -121,9 +121,9 @@ exam = Exam.load(Path("midterm"))
 drill = variant(exam.seed("ada", "task-1"), exam.tasks[0].kinds, Path("task-1"))
 print(drill.fill(drill.faults[0].repair))
 """
-RELEASED_OFFER = (
-    "from labkit.notebook.magics.panel_requests import publish_terminal_cells as _offer\n"
-)
+RELEASED_OFFER = """\
+from labkit.notebook.magics.panel_requests import publish_terminal_cells
+publish_terminal_cells(get_ipython(), {!r})"""
 
 
 def run(*command, cwd=None):
@@ -368,8 +368,7 @@ def test_a_student_keeps_their_variant_and_their_marks_in_mid_incident(
         solution = original / "solution.ipynb"
         work_until_the_repair(student, solution, model["evidence"], types_last=is_published)
         points = points_by_check(student)
-        assert student.include()["gaps"] == []
-        student.hand_in()
+        hand_in_as_released(student)
     assert [check for check in points if not points[check]] == ["incident_repair"]
     half_done = shutil.move(path.with_suffix(".zip"), tmp_path / "half-done.zip")
     assert float(grade(name, half_done, released, "before")["score"]) == sum(points.values())
@@ -393,7 +392,6 @@ def test_a_student_keeps_their_variant_and_their_marks_in_mid_incident(
         assert wait_until(lambda: points_by_check(student) == points, 60, every_s=3)
         run_repair(student, model["repair"])
         assert wait_until(lambda: all(points_by_check(student).values()), 90, every_s=3)
-        assert student.include()["gaps"] == []
     receipt = student.hand_in()
     assert receipt["score"] == receipt["max"], str(receipt)
     row = grade(name, path.with_suffix(".zip"), sys.executable, "finished")
@@ -426,11 +424,22 @@ def assert_mark_survives(name, released, score):
         assert float(report_of(out)["score"]) == score
 
 
+def hand_in_as_released(student):
+    """Insert the cells that the release offers for typed commands, and hand in with it."""
+    shown = student.kernel.run(RELEASED_OFFER.format(student.path.name), "labkit-panel")
+    offer = shown.outputs[-1]["data"]["application/json"]
+    assert offer["gaps"] == []
+    for above, code in reversed(offer["cells"]):
+        index = [cell.id for cell in student.notebook.cells].index(above)
+        student.notebook.cells.insert(index + 1, new_code_cell(code))
+    nbformat.write(student.notebook, student.path)
+    return student.hand_in(options=())
+
+
 @contextmanager
 def student_of(released, path, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(sys, "executable", str(released))
-        patch.setattr("tests.support.learners.terminal_student.OFFER", RELEASED_OFFER)
         student = TerminalStudent(path, is_real=False)
         with closing(student.kernel):
             yield student
@@ -449,8 +458,7 @@ def test_a_hand_in_that_repeats_a_terminal_command_keeps_its_mark(released, tmp_
             if not cell.source.startswith(("%check", "%handin")):
                 student.run(cell.id, answers[cell.id])
         student.type("echo FROM busybox > Dockerfile; docker build -q -t typed .; rm Dockerfile")
-        assert student.include()["gaps"] == []
-        receipt = student.hand_in()
+        receipt = hand_in_as_released(student)
     assert "from labkit.commands.recording import repeat" in path.read_text()
     assert receipt["score"] == receipt["max"] > 0
     Path("in").mkdir()
@@ -461,8 +469,7 @@ def test_a_hand_in_that_repeats_a_terminal_command_keeps_its_mark(released, tmp_
         cells = code_cells(path)
         for cell in (*cells[:2], *(cell for cell in cells if "repeat." in cell.source)):
             assert not student.run(cell.id).errors
-        offer = student.include()
-        assert (offer["cells"], offer["gaps"]) == ([], [])
+        assert "no missing commands" in student.kernel.run("%check --add", "add").text
     assert student.hand_in()["score"] == receipt["max"]
 
 

@@ -78,7 +78,7 @@ def test_only_the_store_reads_and_writes_progress() -> None:
         "labkit.practice.drills.incident_trial",
         "labkit.practice.project.findings",
         "labkit.lessons.progress.store",
-        "labkit.lessons.recording.exercise_history",
+        "labkit.lessons.recording.lesson_transcript",
         "labkit.grading.sandbox.lab",
     }
 

@@ -33,7 +33,7 @@ ALLOWED = {
         release.release_exercise sandbox._judge_in_own_kernel
         assignment._write_drill assignment._write_task assignment.assign
         assignment.judge_task exam_release.release_exam supervised._copy_exercise
-        exercise_history.make_exports_portable repeat._in_a_copy
+        exercise_recorder.make_exports_portable repeat._in_a_copy
         scaffold.repeat_course seeds.write_deliveries template.create_exercise
         runner._save_executed new_edition._keep pages.add_file pages.add_text pages.convert
     """,
@@ -63,7 +63,7 @@ ALLOWED = {
     """,
     "it has compared the file with what it wrote": "runner._broken_files",
     "it runs in the grader, or puts back what was there": """
-        repeat._changed repeat.write edited_files.keeping_file own_files.start_cell
+        repeat._changed repeat._write edited_files.keeping_file own_files.start_cell
     """,
     "it writes to a pipe": "capture._relay_input",
     "it writes an archive in memory": "testbed_images.layer_of tar_files.repack",

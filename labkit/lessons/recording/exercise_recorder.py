@@ -101,7 +101,7 @@ class ExerciseRecorder(Stage):
 
     def pasted_ids(self) -> list[dict[str, Any]]:
         """Return the records of the IDs in the notebook's code, which `recorded_ids` explains."""
-        code, pasted = self.saved_text(), {}
+        code, pasted = self.saved_text(), dict[str, dict[str, Any]]()
         with suppress(OSError, LabkitError):
             for entry in self.transcript.entries():
                 pasted |= {record["text"]: record for record in entry.get("pasted", ())}
@@ -132,8 +132,9 @@ class ExerciseRecorder(Stage):
                     names = [name for name in self._shell.user_ns if not name.startswith("_")]
                     transcript.add("kernel", names=names, variables=self.restored_variables)
                     self._has_run = True
-                fields = {"source": cell.source, "cell_id": cell.id or "", "pasted": pasted}
-                self._step = transcript.begin_step("cell", **fields)
+                self._step = transcript.begin_step(
+                    "cell", source=cell.source, cell_id=cell.id or "", pasted=pasted
+                )
         # A command that the cell starts is then not recorded as a typed one.
         publish(replace(cell.selection, cell_run=self._step or "unrecorded"))
         if pasted:

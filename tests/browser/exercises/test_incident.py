@@ -56,10 +56,10 @@ def test_a_student_loses_an_order_starts_again_and_gets_the_points(browser):
             student.picture("incident-hand-in")
             student.run({"id": "incident-repair"}, "%docker ps")
             student.click("Hand in")
-            student.see("Include code that the notebook has lost?")
-            student.see("File to upload: 1 of 10")
+            student.see("Hand in your transcript?")
+            student.see("your notebook gets 1. The transcript of your work gets 4.")
             student.picture("incident-overwritten")
-            student.page.get_by_role("button", name="Include and hand in").click()
+            student.page.get_by_role("button", name="Hand in with transcript").click()
             student.see("File to upload: 4 of 10")
 
 

@@ -57,13 +57,11 @@ def test_an_edit_is_handed_in(name, deployed_in, points, own_lab, tmp_path, monk
                 student.run(f"{cell_id}-repair", f"%{command}")
             else:
                 student.type(command)
-        assert student.include()["gaps"] == []
         [check] = [cell for cell in student.notebook.cells if cell.source == "%check"]
         shown = student.run(check.id)
         print(shown.text)
         [report] = [o["data"][MIME_TYPE] for o in shown.outputs if MIME_TYPE in o.get("data", {})]
         assert report["score"] == points
-        assert not report.get("unsaved")
     receipt = student.hand_in()
     print(receipt)
-    assert receipt["score"] == points
+    assert (receipt["score"], receipt["omissions"]) == (points, [])

@@ -140,7 +140,6 @@ def test_a_false_start_costs_nothing(name, own_lab, tmp_path, monkeypatch):  # n
         # From a cell, the repair stands above both the false start and the restart.
         run_below(student, "evidence" if origin == "cell" else last, repair_cells(drill))
         assert wait_until(lambda: student.check()["score"] == 4, 90, every_s=2), student.check()
-        assert student.include()["gaps"] == []
     receipt = student.hand_in()
     assert receipt["score"] == 4, receipt
     assert is_offered == FALSE_STARTS[name]["is_lost"]

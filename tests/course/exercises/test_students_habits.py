@@ -1,4 +1,4 @@
-"""A student with bad habits gets the mark of the saved `%check`, or was warned why not."""
+"""A student with bad habits gets the mark of the saved `%check`."""
 
 import pytest
 
@@ -6,7 +6,6 @@ from tests.course.conftest import ROOT
 from tests.support.learners.student import attempt
 from tests.support.seed import SEED
 
-SAMPLE = ("07",)
 PASTED = {
     **{number: {"container", "prefix"} for number in ("02", "07", "08", "09", "10", "13")},
     **{number: {"node", "prefix"} for number in ("12", "14")},
@@ -15,15 +14,13 @@ PASTED = {
 """What the student must have pasted, or the attempt says nothing about IDs."""
 # The work on build-* is one file, which these habits with cells do not affect.
 NUMBERS = sorted(path.parent.name[:2] for path in ROOT.glob("exercises/[0-9]*/checks.py"))
-EXERCISES = [
-    pytest.param(number, marks=[] if number in SAMPLE else [pytest.mark.slow]) for number in NUMBERS
-]
 
 
+@pytest.mark.slow
 @pytest.mark.namespaces
 @pytest.mark.timeout(2400)  # a failing exercise 26 takes ten minutes on an idle machine
-@pytest.mark.parametrize("number", EXERCISES)
-def test_the_grade_matches_the_saved_check_unless_the_student_was_warned(number):
+@pytest.mark.parametrize("number", NUMBERS)
+def test_the_grade_matches_the_saved_check(number):
     is_fair, summary, pasted = attempt(number, SEED)
     if is_fair is None:
         pytest.skip(summary)

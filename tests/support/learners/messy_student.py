@@ -214,7 +214,6 @@ def sitting(seeds, parent):
             student.play(seed)
         wait_until(lambda: student.check()["score"] == len(seeds), 10, every_s=2)
         checked = {check["name"]: check["score"] for check in student.check()["checks"]}
-        student.include()
     began = time.monotonic()
     receipt = student.hand_in()
     print(f"Hand in took {time.monotonic() - began:.0f} s", receipt)

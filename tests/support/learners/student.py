@@ -2,9 +2,7 @@
 
     python -m tests.support.learners.student NN... [--seeds 1,2,3] [-v]
 
-The student puts back what the warnings of `%check` name, and checks once more, because that code
-may stand above a cell that it needs. If the mark is still lower than `%check`, handing in must show
-that very mark, and undoing the remaining accidents must give the whole one.
+Hand in and the grader must give the mark of `%check`, without any change to the notebook.
 It also pastes IDs from listings, and a command that took one must succeed in the replay too.
 """
 
@@ -64,7 +62,7 @@ def new_cell(cell_id, source):
 
 
 class Student:
-    """One attempt. `repairs` has a function for each accident, which undoes it if it was named."""
+    """One attempt."""
 
     def __init__(self, folder, seed, log):
         self.folder, self.seed, self.log = folder, seed, log
@@ -73,7 +71,7 @@ class Student:
         self.cells = self.document["cells"]
         self.random = random.Random(f"{folder.name} {seed}")
         self.kernel = Kernel(folder)
-        self.habits, self.repairs, self.deleted = [], [], []
+        self.habits, self.deleted = [], []
         self.pasted = []
         """The kind, the text and the cell of each pasted ID."""
 
@@ -102,22 +100,7 @@ class Student:
             if self.random.random() < 0.3:
                 self.save()
         self.look_around()
-        report = self.check(check)
-        self.follow(report)
-        if report.get("unsaved"):
-            self.follow(self.check(check), report)
-        return report
-
-    def follow(self, *reports):
-        warnings = [warning for report in reports for warning in report.get("unsaved", [])]
-        for repair in self.repairs:
-            repair(warnings)
-        self.save()
-
-    def undo_accidents(self):
-        for repair in self.repairs:
-            repair([], is_thorough=True)
-        self.save()
+        return self.check(check)
 
     def check(self, cell):
         self.save()
@@ -211,13 +194,11 @@ class Student:
             )
             self.log(f"$ {typed[-1][1:]}\n{(result.stdout + result.stderr).decode()}")
         self.run(cell, "\n".join(lines))
-        self.lose(cell, [f"%{shlex.join(shlex.split(line[1:]))}" for line in typed], lines)
 
     def overwrite(self, cell, answer):
         """Reuse the cell for the next command."""
         self.run(cell, answer)
         self.run(cell, "%docker ps")
-        self.lose(cell, answer.split("\n"), [])
 
     def delete(self, cell, answer):
         """Work in a scratch cell, and delete it."""
@@ -225,7 +206,6 @@ class Student:
         scratch = new_cell(f"scratch-{cell['id']}", answer)
         self.run(scratch)
         self.deleted.append(scratch["id"])
-        self.lose(cell, answer.split("\n"), [])
 
     def move(self, cell, answer):
         """Answer in a new cell at the notebook's end."""
@@ -234,15 +214,6 @@ class Student:
         self.cells.append(last)
         self.run(last)
 
-        def repair(warnings, is_thorough=False):
-            first = next(line for line in answer.split("\n") if line.strip()[:1] not in ("", "#"))
-            is_named = any(f"the cell `{first[:59]}" in warning["reason"] for warning in warnings)
-            if (is_named or is_thorough) and last in self.cells:
-                self.cells.remove(last)
-                cell.update(source=answer, outputs=last["outputs"])
-
-        self.repairs.append(repair)
-
     def markdown(self, cell, answer):
         """Draw a figure, and press M on the answer."""
         if not answer.startswith("%%") and self.random.random() < 0.3:
@@ -250,18 +221,6 @@ class Student:
         self.run(cell, answer)
         cell["cell_type"] = "markdown"
         del cell["outputs"]
-
-    def lose(self, cell, lost, kept):
-        def repair(warnings, is_thorough=False):
-            offered = {line.strip() for w in warnings for line in w["code"].split("\n")}
-            # A value that may be a secret is offered as an ellipsis, and the student retypes it.
-            patterns = [re.escape(line).replace("…", ".*") for line in offered]
-            restored = [
-                line for line in lost if any(re.fullmatch(p, line.strip()) for p in patterns)
-            ]
-            cell["source"] = "\n".join([*(lost if is_thorough else restored), *kept])
-
-        self.repairs.append(repair)
 
 
 class Outcome(NamedTuple):
@@ -274,11 +233,15 @@ class Outcome(NamedTuple):
 
 def grade(grader, student):
     """Return the visible checks' mark, and the pasted IDs whose cells failed in the replay."""
-    (submission,) = find_submissions(student.folder.parents[1], grader.exercise)
+    uploads = student.folder.parents[1] / "uploads"
+    uploads.mkdir()
+    student.path.with_suffix(".zip").rename(uploads / "ada.zip")
+    (submission,) = find_submissions(uploads, grader.exercise)
     result = grader.grade(submission)
     checks = (result.report or {}).get("checks", [])
     student.log(f"graded: {result.status} {result.review} {result.troubles}")
-    failed = [submission.notebook.cells[trouble["cell"] - 1].source for trouble in result.troubles]
+    replayed = submission.transcript or submission.notebook
+    failed = [replayed.cells[trouble["cell"] - 1].source for trouble in result.troubles]
     unmapped = [text for _, text, cell in student.pasted if cell["source"] in failed]
     return sum(entry["score"] for entry in checks if not entry["hidden"]), unmapped
 
@@ -309,23 +272,18 @@ def attempt(number, seed, log=lambda text: None):
         )
         if problems := prepare_images(exercise, grader.factory, log):
             return Outcome(None, problems[0])
-        warnings = saved.get("unsaved", [])
+        command = [sys.executable, "-m", "labkit.cli", "handin", "--json", "--transcript", "yes"]
+        receipt = json.loads(subprocess.check_output(command, cwd=student.folder))
         mark, unmapped = grade(grader, student)
-        if mark < saved["score"] - 0.01:
-            command = [sys.executable, "-m", "labkit.cli", "handin", "--json"]
-            receipt = json.loads(subprocess.check_output(command, cwd=student.folder))
-            if receipt["score"] is None or abs(receipt["score"] - mark) > 0.01:
-                return Outcome(False, f"handing in showed {receipt['score']}, but got {mark:g}")
-            Path(receipt["archive"]).unlink()
-            student.undo_accidents()
-            mark, unmapped = grade(grader, student)
+        if receipt["score"] is None or abs(receipt["score"] - mark) > 0.01:
+            return Outcome(False, f"handing in showed {receipt['score']}, but got {mark:g}")
     recorded = {record["text"] for record in saved["pasted"]}
     unmapped += [text for _, text, _ in student.pasted if text not in recorded]
     pasted = {kind for kind, _, _ in student.pasted}
     pasted |= {"prefix" for _, text, _ in student.pasted if len(text) == 4}
     summary = (
-        f"{' '.join(student.habits)}: saw {saved['score']:g} of {saved['max']:g} with "
-        f"{len(warnings)} warnings, got {mark:g}; pasted {len(student.pasted)} IDs "
+        f"{' '.join(student.habits)}: saw {saved['score']:g} of {saved['max']:g} and "
+        f"got {mark:g} from the {receipt['replayed']}; pasted {len(student.pasted)} IDs "
         f"({' '.join(sorted(pasted))}), not mapped: {' '.join(unmapped) or 'none'}"
     )
     is_fair = saved["score"] > 0 and abs(mark - saved["score"]) < 0.01 and not unmapped

@@ -11,9 +11,9 @@ def test_a_marker_without_a_directory_gets_that_of_its_lab(lab_paths, tmp_path, 
         monkeypatch.setenv(name, value)
     assert history.opened_exercise(LabPaths.from_environment())[0] == ""
     (lab.paths.home / "open-exercise").write_text("history:07-volumes")
-    assert history.opened_exercise(LabPaths.from_environment()) == ("history:07-volumes", tmp_path)
+    assert history.opened_exercise(LabPaths.from_environment()) == ("07-volumes", tmp_path)
     history.open_exercise("07-volumes", tmp_path / "moved", paths=LabPaths.from_environment())
     assert history.opened_exercise(LabPaths.from_environment()) == (
-        "history:07-volumes",
+        "07-volumes",
         tmp_path / "moved",
     )

@@ -92,7 +92,7 @@ def test_a_cell_gives_the_command_what_it_had_and_restores_the_file(content, tmp
         seen.extend([name, *words, Path("file").read_bytes(), os.environ["COLOR"]])
 
     names = {"get_ipython": lambda: SimpleNamespace(run_line_magic=magic), "port": 5000}
-    cell = CellSource(TimedCommand(command), {"file": FileVersion("", content)})
+    cell = CellSource(TimedCommand(command), {"file": FileVersion(content)})
     exec(TransformerManager().transform_cell(cell.text), names)
     argv[3], argv[5] = "5000:80", "/new/a:/a"
     assert seen == [*argv, content.replace(b"5001", b"5000"), "blue"]

@@ -83,7 +83,6 @@ def test_a_second_attempt_around_a_typed_command_keeps_its_mark(begin):
         print(student.run(cell_id, answers[cell_id]).text)
     report = student.check()
     assert report["score"] == 9, str(report)
-    assert "wrong" not in str(student.include()["cells"])
     receipt = student.hand_in()
     assert receipt["score"] == 9, receipt
-    assert receipt["dropped_cells"] == []
+    assert receipt["omissions"] == []

@@ -126,17 +126,13 @@ def test_the_habits_of_a_shell_are_repeated_or_named(clients, own_lab, tmp_path)
         assert student.check()["score"] == 3
         assert "hunter2" not in path.read_text()
         take_down(student.lab.paths)
-        offer = student.include()
-        assert [gap.partition(" cannot")[0] for gap in offer["gaps"]] == [
-            "`docker exec -i box wc -c`"
-        ]
-        assert sum("hunter2" in code for _, code in offer["cells"]) == 1
         student.kernel.run("print('iptables -A')", "added")
         take_down(student.lab.paths)
-        student.type("docker rm -f box")
-        assert "1 of 3" in student.kernel.run("%check", "added").text
+        student.type("docker rm -f box")  # cleaning up after Check costs nothing
     receipt = student.hand_in()
-    assert receipt["score"] == 3, str(receipt)
+    assert (receipt["score"], receipt["replayed"]) == (3, "transcript"), str(receipt)
+    [gap] = [text for text in receipt["omissions"] if "cannot be repeated" in text]
+    assert gap.startswith("`docker exec -i box wc -c`")
 
 
 @pytest.mark.slow

@@ -170,7 +170,6 @@ def test_a_class_is_graded_by_variant_also_after_a_new_edition(own_lab, tmp_path
         debrief = ada.run("check").text
         assert "nothing listens" in debrief
         assert "--like" not in debrief
-        assert ada.include()["gaps"] == []
     with closing(begin("ben")) as ben:
         # The course moves on while he is in the middle of it.
         edit(source / "incidents.py", "VARIANTS = [\n", THIRD)

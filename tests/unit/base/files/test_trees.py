@@ -7,7 +7,7 @@ import pytest
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.files.trees import TREE_DEPTH_MAX, copy_tree, is_executable, paths_below, walk_tree
-from labkit.lessons.recording.folder import stamps
+from labkit.lessons.recording.folder import work_files
 from labkit.records.labs.trash import files_in
 
 
@@ -25,7 +25,7 @@ def test_a_tree_deeper_than_pythons_stack(tmp_path):
     subprocess.run(["mkdir", "-p", tmp_path / deep], check=True)
     try:
         (tmp_path / deep / "file").touch()
-        assert list(stamps(tmp_path)) == list(files_in(tmp_path)) == [f"{deep}/file"]
+        assert work_files(tmp_path) == list(files_in(tmp_path)) == [f"{deep}/file"]
         with pytest.raises(InvalidParameter, match=f"over {TREE_DEPTH_MAX} levels"):
             paths_below(tmp_path)
     finally:

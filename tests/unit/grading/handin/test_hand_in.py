@@ -8,7 +8,6 @@ import zipfile
 from types import SimpleNamespace
 
 import pytest
-from labkit.lessons.recording.exercise_history import ExerciseHistory
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
 from labkit.base.lab.paths import LabPaths
@@ -20,8 +19,7 @@ from labkit.grading.submissions.discovery import find_submissions
 from labkit.grading.submissions.receipt import PROGRESS_FILE, RECEIPT_FILE, Receipt
 from labkit.lessons.checks.checks import CheckResult
 from labkit.lessons.checks.exercise import Exercise
-from labkit.lessons.checks.report import Report, Unsaved
-from labkit.lessons.recording import terminal_cells
+from labkit.lessons.checks.report import Report
 from labkit.records.course.answers import record
 from labkit.records.course.judged_by import JudgedBy
 from tests.lab.grading import tiny
@@ -66,57 +64,6 @@ def test_the_mark_is_that_of_the_visible_checks_also_the_second_time(desk, capsy
         assert "secret thing" not in output
         assert set(contents(desk)) == {NOTEBOOK, RECEIPT_FILE}
         assert Receipt.parse(contents(desk)[RECEIPT_FILE]) == Receipt(2, 4)
-
-
-def include(desk, monkeypatch, *sources):
-    """Let Hand in offer these cells, and append them to the notebook as its button does."""
-    document = json.loads((desk / NOTEBOOK).read_text())
-    for number, cell in enumerate(document["cells"]):
-        cell["id"] = f"cell-{number}"
-    (desk / NOTEBOOK).write_text(json.dumps(document))
-    offer = SimpleNamespace(offered=[("cell-4", source) for source in sources])
-    with monkeypatch.context() as patch:
-        patch.setattr(terminal_cells, "TerminalWork", lambda *_, **__: offer)
-        ExerciseHistory(None, tiny.NAME, desk / NOTEBOOK, lab=LabPaths.from_environment()).offer()
-    for number, source in enumerate(sources):
-        document["cells"].append({**tiny.cell(source), "id": f"new-{number}"})
-    (desk / NOTEBOOK).write_text(json.dumps(document))
-
-
-def test_an_added_cell_that_lowers_the_mark_is_not_packed(desk, monkeypatch, capsys):
-    include(desk, monkeypatch, 'record("sum", 0)', tiny.WORDS)
-    saved = (desk / NOTEBOOK).read_bytes()
-    hand_in.main([], Selection.from_environment())
-    output = capsys.readouterr().out
-    assert output.startswith(f"{ZIP} gets 4 of 4\n")
-    assert "Hand in had added these cells" in output
-    cells = json.loads(contents(desk)[NOTEBOOK])["cells"]
-    assert [cell["id"] for cell in cells[-2:]] == ["cell-4", "new-1"]
-    assert Receipt.parse(contents(desk)[RECEIPT_FILE]).score == 4
-    assert (desk / NOTEBOOK).read_bytes() == saved
-
-
-def test_an_added_cell_that_the_student_has_edited_is_their_own(desk, monkeypatch, capsys):
-    include(desk, monkeypatch, 'record("sum", 0)')
-    (desk / NOTEBOOK).write_text((desk / NOTEBOOK).read_text().replace(", 0)", ", 1)"))
-    hand_in.main([], Selection.from_environment())
-    assert capsys.readouterr().out.startswith(f"{ZIP} gets 0 of 4\n")
-
-
-def test_a_file_with_the_labs_mark_is_graded_once(desk, monkeypatch, labs):  # noqa: F811
-    record("sum", 8)
-    include(desk, monkeypatch, "pass")
-    hand_in.main([], Selection.from_environment())
-    once = len(labs.opened)
-    (desk / NOTEBOOK).write_text(json.dumps(tiny.notebook(tiny.SUM, "")))
-    hand_in.main([], Selection.from_environment())
-    assert len(labs.opened) == 2 * once
-
-
-def test_a_failure_of_an_added_cell_is_not_put_on_the_student(desk, monkeypatch, capsys):
-    include(desk, monkeypatch, "outcome.exit_code = 1")
-    hand_in.main([], Selection.from_environment())
-    assert "`outcome.exit_code = 1`, which Hand in added, failed" in capsys.readouterr().out
 
 
 def test_a_script_reaches_the_grader_executable(desk, tmp_path):
@@ -198,14 +145,15 @@ def test_an_absolute_path_in_a_cell_that_differs_is_explained(path, is_named):
     source = f"%docker run -v {path}:/auth busybox"
     cell = {"cell": 3, "source": source, "saved": "", "replay": "", "is_failure": True}
     outcome = HandIn("x", "/home/ada/x/x.zip", "", [], {}, 1, score=0, differences=[cell])
-    text = outcome.text(SimpleNamespace(score=1, results=()), [Unsaved("a record")])
+    outcome.omissions = ["a record"]
+    text = outcome.text(SimpleNamespace(score=1, results=()))
     assert text.index("a record") < text.index(f"The cell with `{source}`")
     assert ("The grader has no /home/ada/x:" in text) == is_named
 
 
 def test_names_stay_text_in_the_notebook():
     outcome = HandIn("x", '/"<i>.zip', "", ["<i>"], {"<i>": "<i>"}, 1, reason="<i>", notes=["<i>"])
-    assert "<i>" not in outcome.html(Report("x", ()), [])
+    assert "<i>" not in outcome.html(Report("x", ()))
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from labkit.lessons.checks.checks import Check, CheckResult, Verdict
-from labkit.lessons.checks.report import TERMINAL, Report, Unsaved
+from labkit.lessons.checks.report import Report
 from tests.unit.instructor.gradebook.pages.pages import parse, text
 
 CHECK = Check("web", bool, "the server runs", 2)
@@ -42,26 +42,10 @@ def test_the_text_leaves_out_a_command_to_look_with_if_there_is_none():
     assert "see with" not in repr(Report("01-x", (FAILED,)))
 
 
-def test_check_does_not_guess_that_overwritten_code_mattered(show):
-    work = Unsaved("this code is no longer in the notebook", "%docker run x")
-    assert show(Report("01-x", (FAILED,), unsaved=(work,))) == show(Report("01-x", (FAILED,)))
-
-
-def test_check_says_that_hand_in_offers_typed_commands(show):
-    shown = show(Report("01-x", (FAILED,), unsaved=(Unsaved(TERMINAL, "%docker run x"),)))
-    assert "Hand in offers to add your commands from the terminal" in shown
-
-
 def test_only_broken_checks_are_undecided():
     report = Report("01-x", (FAILED, BROKEN))
     assert (report.passed, report.undecided) == (False, (BROKEN,))
     assert Report("01-x", (CheckResult(CHECK, "passed", 2),)).passed
-
-
-def test_unsaved_work_is_a_pair_whose_objects_are_saved_too():
-    work = Unsaved("in a terminal", "%docker rm web", ("web",))
-    assert tuple(work) == ("in a terminal", "%docker rm web")
-    assert Report("01-x", (), unsaved=(work,)).to_json()["unsaved"][0]["objects"] == ["web"]
 
 
 def levels(level):

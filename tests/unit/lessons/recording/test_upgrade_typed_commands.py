@@ -11,13 +11,13 @@ from IPython.core.inputtransformer2 import TransformerManager
 from labkit import repeat
 from labkit.base.lab.paths import LabPaths
 from labkit.cli import main
+from labkit.client.ownership import record
 from labkit.grading.sandbox.plan import STUDENT_HOME
-from labkit.lessons.recording.terminal_cells import TerminalWork
-from labkit.lessons.recording.typed_history import read_history
-from labkit.lessons.recording.unsaved_work import SavedNotebook
+from labkit.lessons.recording.lesson_transcript import LessonTranscript
+from labkit.lessons.recording.typed_cells import missing_commands
 from labkit.practice.exam.attempt import ExamAttempt
 from labkit.practice.exam.definition import Exam
-from labkit.practice.exam.replay import Replay
+from labkit.practice.exam.replay import replay_of
 from labkit.records.course.upgrade_imports import upgrade_imports
 
 STORED = json.loads(Path(__file__).with_name("stored_by_0_7_0.json").read_text())
@@ -36,11 +36,9 @@ def lab(short_tmp, monkeypatch):
 
 
 def offered(cells=()):
-    saved = SavedNotebook("a", 0, {"setup": "%lab begin", **dict(enumerate(cells))})
-    work = TerminalWork(
-        read_history("history:test", LabPaths.from_environment()), saved, (), Path.cwd()
-    )
-    return [code for _, code in work.offered]
+    transcript = LessonTranscript("test", Path.cwd(), LabPaths.from_environment())
+    transcript.begin()
+    return missing_commands(transcript, "\n".join(cells))
 
 
 def run(cells):
@@ -75,12 +73,25 @@ def test_a_secret_that_a_restart_has_cleared_is_asked_for(short_tmp):
     assert offered()[1].endswith("%docker run -e 'PASSWORD=…' db")
 
 
+def test_the_commands_that_0_6_recorded_are_moved_once():
+    for line in ("%compose up", "%compose up", "!labkit chaos heal", "%compose up"):
+        detail = {"command": line, "directory": "my app", "request": "POST /"}
+        entry = record.OwnershipEntry("history:test", "", "request", "", "", "", detail)
+        record.add(entry, paths=LabPaths.from_environment())
+    codes = offered(STORED["cells"])
+    lines = [code.splitlines()[-1].strip() for code in codes]
+    assert lines == ["%compose up", "%lab chaos heal", "%compose up"]
+    assert "cwd='my app'" in codes[0]
+    assert offered(STORED["cells"]) == codes
+    assert offered([*STORED["cells"], *codes]) == []
+
+
 def test_its_exam_journal_is_replayed(monkeypatch):
     assert main(["exam", "assign", "exam-1", "networks"]) == 0
     exercise = Exam.load(Path("exam-1")).exercises[0]
-    replay = Replay(exercise, ExamAttempt(STORED["journal"], 60).work_on("task-1"))
-    sources = [cell.source for cell in replay.notebook.cells]
-    assert f"_exam.write('{STUDENT_HOME}/note', b'text\\n', is_executable=False)" in sources
+    replay = replay_of(exercise, ExamAttempt(STORED["journal"], 60).work_on("task-1"))
+    sources = [cell["source"] for cell in replay.cells]
+    assert any('repeat.write(\'note\', """\\\ntext\n""")' in source for source in sources)
     calls = []
 
     def command(line, _cwd, stdin=b"", **_):

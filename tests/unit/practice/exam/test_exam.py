@@ -17,7 +17,7 @@ from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.exam.definition import Exam
 from labkit.practice.exam.grader import ExamGrader, with_exam_doubts
 from labkit.practice.exam.recorder import Recorder
-from labkit.practice.exam.replay import Replay, transcript
+from labkit.practice.exam.replay import replay_of, transcript
 from labkit.records import exam_journal
 from labkit.records.help_policy import Help
 
@@ -96,8 +96,8 @@ def test_the_replay_builds_the_task_itself_and_leaves_out_queries(exam):
     command(recorder, "kubectl -n shop get pods -w")
     command(recorder, "docker exec logs ls")
     command(recorder, f"docker build {recorder.directory}/task-1")
-    replay = Replay(exam.exercises[0], recorder.attempt.work_on("task-1"))
-    code = "\n".join(cell.source for cell in replay.notebook.cells)
+    replay = replay_of(exam.exercises[0], recorder.attempt.work_on("task-1"))
+    code = "\n".join(cell["source"] for cell in replay.cells if cell["cell_type"] == "code")
     assert (
         code.index("build_task(")
         < code.index(f"build {STUDENT_HOME}/task-1")
@@ -114,8 +114,8 @@ def test_a_command_runs_on_until_the_step_that_followed_its_end(exam):
     for line in ("docker stop web", "docker wait web"):
         recorder.add("end", id=line, status=0)
     command(recorder, "docker rm web")
-    replay = Replay(exam.exercises[0], recorder.attempt.work_on("task-1"))
-    calls = re.findall(r"repeat\.(\w+)\W+(docker \w+)", str(replay.notebook.cells))
+    replay = replay_of(exam.exercises[0], recorder.attempt.work_on("task-1"))
+    calls = re.findall(r"repeat\.(\w+)\W+(docker \w+)", str(replay.cells))
     assert calls == [
         ("command", "docker wait"),
         ("command", "docker stop"),

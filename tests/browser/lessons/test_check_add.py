@@ -1,4 +1,7 @@
-"""`%check --add` in JupyterLab restores the code of a cell that was overwritten."""
+"""`%check --add` in JupyterLab appends a command that was typed in a terminal."""
+
+import subprocess
+import sys
 
 import pytest
 
@@ -22,16 +25,18 @@ def test_the_missing_code_appears_in_a_new_cell(notebook, lab):
     folder = lab.folder / "shop"
     folder.mkdir()
     (folder / "checks.py").write_text(CHECKS)
-    sources = ["%load_ext labkit", "%docker volume create shop", "%check --add"]
+    sources = ["%load_ext labkit", "%docker volume ls", "%check --add"]
     view = notebook("shop/shop.ipynb", sources)
     page = view.page
     run_cell(page, 0)
     run_cell(page, 1)
-    page.evaluate(f"{CELLS}[1].model.sharedModel.setSource('%docker volume ls')")
-    run_cell(page, 1)
+    page.get_by_text("VOLUME NAME").wait_for()
+    argv = [sys.executable, "-m", "labkit.cli", "docker", "volume", "create", "shop"]
+    subprocess.run(argv, cwd=folder, env=lab.environment, check=True)
     run_cell(page, 2)
     page.wait_for_function(f"{CELLS}.length === 4")
-    assert page.evaluate(f"{CELLS}[3].model.sharedModel.getSource()") == sources[1]
+    source = page.evaluate(f"{CELLS}[3].model.sharedModel.getSource()")
+    assert source.endswith("\n%docker volume create shop")
     view.shoot(".jp-Notebook", "check-add.png")
     page.evaluate("window.jupyterapp.commands.execute('docmanager:save')")
     run_cell(page, 2)
