@@ -41,7 +41,7 @@ ALLOWED = {
         course_sources._download_once course_sources._load course_sources.remove_downloaded_bundles
         downloads._follow_new_lists
         downloads.download_packages help_policy.pause_advice help_policy.resume_advice
-        journal._write
+        journal._write lesson_transcript.begin
         history.open_exercise loads.stop node_contexts.select_node record._append record.forget
         reset.reset_labs sandbox._prepare last_publication.save
         self_check._fill_store shell.wrappers_without shutdown._chmod_and_retry
@@ -63,7 +63,8 @@ ALLOWED = {
     """,
     "it has compared the file with what it wrote": "runner._broken_files",
     "it runs in the grader, or puts back what was there": """
-        repeat._changed repeat._write edited_files.keeping_file own_files.start_cell
+        repeat._changed repeat._write restore._clear restore.write
+        edited_files.keeping_file own_files.start_cell
     """,
     "it writes to a pipe": "capture._relay_input",
     "it writes an archive in memory": "testbed_images.layer_of tar_files.repack",

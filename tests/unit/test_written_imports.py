@@ -49,7 +49,7 @@ def test_generated_files(lines, tmp_path, monkeypatch):
 
 
 def test_the_cells_that_hand_in_adds():
-    assert labkit_imports(cell_source._IMPORT) == {"labkit.repeat"}
+    assert labkit_imports(cell_source.IMPORT) == {"labkit.repeat"}
 
 
 @pytest.mark.parametrize("module", PUBLIC_MODULES)

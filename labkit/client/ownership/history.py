@@ -14,7 +14,7 @@ _OPEN_S = 6 * 3600
 
 
 def owner_of(exercise: str) -> str:
-    """Return an exercise's name in the marker, and up to 0.11.0 in the ownership record."""
+    """Return an exercise's name as the marker stores it."""
     return f"history:{exercise}"
 
 

@@ -20,7 +20,7 @@ class SavedCheck:
     scores: dict[str, float] = field(default_factory=dict)
     """The points of each check, by its name."""
     warnings: tuple[str, ...] = ()
-    """The work that the Check of 0.11.0 or earlier found missing from the notebook."""
+    """The work that Check found missing from the notebook, if the saved output lists any."""
     objects: dict[str, tuple[str, ...]] = field(default_factory=dict)
     """For each warning, the names of the objects that the lab recorded for that work."""
     judged_by: JudgedBy = field(default_factory=JudgedBy)

@@ -49,7 +49,7 @@ class LessonTranscript(Transcript):
         self.lesson, self.root, self.lab = lesson, root, lab
 
     def begin(self) -> None:
-        """Create the file if there is none, with the work that an earlier labkit has recorded."""
+        """Create the file if there is none, with the work that `upgrade` finds."""
         if self.path.exists():
             return
         self.lab.home.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -87,7 +87,7 @@ class LessonTranscript(Transcript):
         names = chain.from_iterable(work_paths(self.root, path, skipped) for path in paths)
         self.record_files(self.root, names, known_files(self.entries()), **fields)
 
-    def begin_step(self, kind: str, named: Iterable[str] = (), **fields: Any) -> str:
+    def begin_step(self, kind: str, paths: Iterable[str] = (), **fields: Any) -> str:
         """Record what has happened since the last step, and then this one. Return its ID."""
         self.begin()
         lab, step = lab_at(self.lab), os.urandom(8).hex()
@@ -95,7 +95,7 @@ class LessonTranscript(Transcript):
             since = [e["at"] for e in self.entries() if e["kind"] in ("start", "resume")]
             if resume["time"] > max(since, default=0):
                 self.add("resume")
-        self.snapshot(named)
+        self.snapshot(paths)
         self.add(kind, id=step, root=str(self.root), **self.context(), **fields)
         return step
 

@@ -160,7 +160,7 @@ def test_without_a_readable_transcript_the_notebook_counts(packed, tmp_path, dat
 
 def test_a_transcript_is_graded_by_itself_only_without_the_notebook(packed, tmp_path):
     assert graded(tmp_path, {TRANSCRIPT_FILE: packed[TRANSCRIPT_FILE]}).score == 5
-    assert graded(tmp_path, {NOTEBOOK: packed[NOTEBOOK]}).score == 3
+    assert graded(tmp_path / "other", {NOTEBOOK: packed[NOTEBOOK]}).score == 3
 
 
 def test_an_unpacked_transcript_is_not_packed_again(desk, packed, run):  # noqa: F811

@@ -180,8 +180,8 @@ def test_a_steps_own_output_stays_and_what_was_saved_meanwhile_arrives(monkeypat
         Path("token").write_text("the student's")
         Path("notes").write_text("saved meanwhile")
 
-    ran("open('token', 'w').write('the replay\\'s')", meanwhile=meanwhile)
-    files = {path.name: path.read_text() for path in replay(monkeypatch).iterdir()}
+    ran("Path('token').write_text('the replay\\'s')", meanwhile=meanwhile)
+    files = {path.name: path.read_text() for path in replay(monkeypatch, Path=Path).iterdir()}
     assert files == {"token": "the replay's", "notes": "saved meanwhile"}
 
 
@@ -279,13 +279,15 @@ def test_the_history_of_0_11_goes_on_in_the_transcript(monkeypatch):
         entry = record.OwnershipEntry.event(f"history:{tiny.NAME}", step, kind, detail)
         record.add(entry, paths=LabPaths.from_environment())
     ran("x = 2")
-    assert steps() == [
-        'repeat.write(\'given\', """given""")',
+    code = "\n".join(cell["source"] for cell in built().cells)
+    order = [
+        "write('given'",
         "x = 1",
+        "write('edited'",
         "%lab drill incident volumes --again",
         "x = 2",
     ]
-    assert "repeat.write('edited'" in built().cells[-3]["source"]
+    assert re.findall("|".join(map(re.escape, order)), code) == order
 
 
 @pytest.mark.parametrize("is_graded", [False, True])

@@ -21,6 +21,8 @@ from labkit.practice.exam.replay import replay_of
 from labkit.records.course.upgrade_imports import upgrade_imports
 
 STORED = json.loads(Path(__file__).with_name("stored_by_0_7_0.json").read_text())
+INTERRUPTED = "a01384"
+"""The ID of a command for which 0.7.0 wrote no cell."""
 
 
 @pytest.fixture(autouse=True)
@@ -38,7 +40,7 @@ def lab(short_tmp, monkeypatch):
 def offered(cells=()):
     transcript = LessonTranscript("test", Path.cwd(), LabPaths.from_environment())
     transcript.begin()
-    return missing_commands(transcript, "\n".join(cells))
+    return missing_commands(transcript, "\n".join([INTERRUPTED, *cells]))
 
 
 def run(cells):
