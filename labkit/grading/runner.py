@@ -193,7 +193,7 @@ class Grader:
             if transcript := submission.transcript:
                 grader = replace(grader, time_factor=TRANSCRIPT_TIME_FACTOR)
                 result = grader._run_until_sure(submission, transcript)
-                result.notes.append(f"the replay is that of {TRANSCRIPT_FILE}")
+                result.notes.append(f"the mark comes from the transcript, {TRANSCRIPT_FILE}")
             else:
                 result = grader._run_until_sure(submission, trusted)
         result = compare_with_seen(result, self._seen_marks(notebook, submission.receipt))

@@ -21,10 +21,6 @@ from labkit.lessons.checks.report import (
 _MAX_NAMES = 30
 _MAX_LINES = 8
 _MAX_FAILED_CELLS = 3
-_TRANSCRIPT = (
-    "The grader will replay your transcript, which the file holds beside your notebook: the "
-    "notebook alone does not repeat all of your work."
-)
 
 
 @dataclass
@@ -151,8 +147,6 @@ class HandIn:
 
     def _contents(self) -> list[Remark]:
         remarks = [Remark(f"Note: {note}.") for note in self.notes]
-        if self.replayed == "transcript":
-            remarks.insert(0, Remark(_TRANSCRIPT))
         if self.hidden_points:
             remarks.append(Remark(f"Hidden checks are worth another {self.hidden_points:g}."))
         if self.written_points:

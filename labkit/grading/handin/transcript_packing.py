@@ -125,7 +125,6 @@ class RecordedWork:
             index
             for index, cell in enumerate(built.cells)
             if cell["metadata"].keys() & {"jupyter", "nbgrader"}
-            or "repeat.begin(" in cell["source"]
         ]
         return TranscriptOffer(cells, folded), list(dict.fromkeys(built.omissions))
 

@@ -2,7 +2,7 @@
 
 A student edits app.conf, types a command, and runs a cell. That gives three cells:
 
-    # The files as they were then
+    # The kernel and the files as they were then
     from labkit import repeat
     repeat.write('app.conf', "port=8080")
 
@@ -29,6 +29,7 @@ from textwrap import indent
 from typing import Any
 
 from labkit.grading.replay.setup_cells import SETUP_TAG
+from labkit.grading.submissions.transcript import RESTORE_TAG
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.report import MIME_TYPE
 from labkit.lessons.recording.cell_source import IMPORT, CellSource, inside_path, python_literal
@@ -100,7 +101,7 @@ class TranscriptNotebook:
             if "parameters" in cell.tags:
                 self._add(cell.source, given=cell)
         root = "" if self._home == "." else repr(os.path.relpath(".", self._home))
-        self._add(f"{IMPORT}\nrepeat.begin({root})", tag=SETUP_TAG)
+        self._add(f"{IMPORT}\nrepeat.begin({root})", tags=[RESTORE_TAG, SETUP_TAG])
         # The grader reads pasted IDs and replies from a notebook's outputs.
         pasted = [record for entry in self._entries for record in entry.get("pasted", ())]
         replies = [entry for entry in self._entries if entry["kind"] == "reply"]
@@ -194,7 +195,7 @@ class TranscriptNotebook:
         if end.get("status") == 0 and not interrupts:
             self._add(source, source, given)
         else:
-            self._add(source, given=given, tag="raises-exception")
+            self._add(source, given=given, tags=["raises-exception"])
         self._cwd, self.is_blank = end.get("cwd"), False
 
     def _interrupts(self, run: Entry) -> list[float]:
@@ -284,17 +285,23 @@ class TranscriptNotebook:
     def _flush(self) -> None:
         calls, self._calls = self._calls, []
         if calls:
-            self._add("\n".join(["# The kernel and the files as they were then", IMPORT, *calls]))
-            self.cells[-1]["metadata"]["jupyter"] = {"source_hidden": True}
-            if all(call.startswith("repeat.enter(") for call in calls):
-                self.cells[-1]["metadata"]["tags"] = [SETUP_TAG]
+            source = "\n".join(["# The kernel and the files as they were then", IMPORT, *calls])
+            is_setup = all(call.startswith("repeat.enter(") for call in calls)
+            self._add(source, tags=[RESTORE_TAG, *[SETUP_TAG] * is_setup])
 
     def _add(
-        self, source: str, succeeded_as: str = "", given: Cell | None = None, *, tag: str = ""
+        self,
+        source: str,
+        succeeded_as: str = "",
+        given: Cell | None = None,
+        *,
+        tags: Sequence[str] = (),
     ) -> None:
         self._flush()
         metadata = notebook_cell("code", given.grade_id, "")["metadata"] if given else {}
-        metadata["tags"] = [*(given.tags if given else ()), *filter(None, [tag])]
+        metadata["tags"] = [*(given.tags if given else ()), *tags]
+        if RESTORE_TAG in tags:
+            metadata["jupyter"] = {"source_hidden": True}
         cell = {"cell_type": "code", "id": f"step-{len(self.cells)}", "metadata": metadata}
         self.cells.append({**cell, "source": source, "execution_count": None, "outputs": []})
         if succeeded_as:

@@ -256,12 +256,18 @@ def _with_transcript(
     try:
         if upload is None:
             raise InvalidParameter("the file is missing")
-        transcript, edits = protected(parse_notebook(upload.read()), notebook, exercise)
+        data = upload.read()
+        transcript, edits = protected(parse_notebook(data), notebook, exercise)
     except InvalidParameter as error:
         text = f"the notebook is replayed instead of {TRANSCRIPT_FILE}: {error.message}"
         return submission.with_doubt(ReasonKind.FILES, text)
     doubts = _file_doubts([f"in the transcript, {edit}" for edit in edits])
-    return replace(submission, transcript=transcript, doubts=(*submission.doubts, *doubts))
+    return replace(
+        submission,
+        transcript=transcript,
+        transcript_data=data,
+        doubts=(*submission.doubts, *doubts),
+    )
 
 
 def _with_variants(submission: Submission) -> Submission:

@@ -83,6 +83,8 @@ class Submission:
     """The older attempts in the same download that the platform tells apart, oldest first."""
     transcript: Notebook | None = field(default=None, repr=False)
     """What is replayed instead of `notebook`, with its given cells restored."""
+    transcript_data: bytes = field(default=b"", repr=False)
+    """The transcript's file as submitted, if it came beside the notebook."""
 
     @property
     def provenance(self) -> Provenance:

@@ -19,6 +19,8 @@ from labkit.records.course.notebook_file import Attachment, Notebook
 TRANSCRIPT_FILE = "labkit-transcript.ipynb"
 METADATA_KEY = "labkit_transcript"
 """In a transcript's metadata: its `exercise`, and the `unrecorded` files that it needs too."""
+RESTORE_TAG = "labkit-restore"
+"""The tag of the cells that restore files and the kernel between the steps."""
 TRANSCRIPT_TIME_FACTOR = 3
 """A transcript has every attempt that the student made, and so takes longer than a notebook."""
 
@@ -46,9 +48,10 @@ def protected(
 
 def own_steps(transcript: Notebook) -> list[str]:
     """Return the code that the student ran or typed, without the lines that labkit wrote."""
-    steps = (cell for cell in transcript.code if not cell.grade_id and is_work(cell.source))
+    steps = [cell for cell in transcript.code if not cell.grade_id and is_work(cell.source)]
+    steps = [cell for cell in steps if RESTORE_TAG not in cell.tags]
     codes = (HEADING_LINE.sub("", cell.normal).replace(IMPORT, "") for cell in steps)
-    return [code.strip() for code in codes if "repeat.begin(" not in code]
+    return [code.strip() for code in codes]
 
 
 def first_files(transcript: Notebook, files: Sequence[Attachment]) -> tuple[Attachment, ...]:

@@ -19,6 +19,7 @@ from labkit.grading.review_reason import ReviewReason
 from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.given_cells import restore_given_cells
 from labkit.grading.submissions.receipt import Receipt
+from labkit.grading.submissions.transcript import is_transcript_of, protected
 from labkit.grading.submissions.variants import encode_variants, parse_variants
 from labkit.instructor.gradebook.record.facts import Upload
 from labkit.lessons.checks.exercise import Exercise
@@ -40,6 +41,7 @@ class _StoredSubmission(TypedDict):
     variants: JsonDict
     links: NotRequired[list[str]]
     """The paths of those `files` that are symbolic links."""
+    transcript: NotRequired[str]
 
 
 class Contents:
@@ -81,6 +83,8 @@ class Contents:
         )
         if links := [file.path for file in submission.attachments if file.is_link]:
             fields["links"] = links
+        if submission.transcript_data:
+            fields["transcript"] = self.put(submission.transcript_data)
         return self.put(json.dumps(fields).encode())
 
     def submission(self, upload: Upload, exercise: Exercise) -> Submission | None:
@@ -90,6 +94,7 @@ class Contents:
         try:
             fields: _StoredSubmission = json.loads(self.get(upload.content))
             data = self.get(fields["data"])
+            transcript = self.get(fields["transcript"]) if "transcript" in fields else b""
             links = set(fields.get("links", ()))
             files = [
                 Attachment(path, self.get(name), is_executable, path in links)
@@ -98,12 +103,13 @@ class Contents:
         except FileNotFoundError:
             return None
         receipt = fields["receipt"]
+        notebook = _notebook(data, exercise) if fields["has_notebook"] else None
         return Submission(
             upload.student,
             fields["label"],
             upload.attempt,
             data,
-            _notebook(data, exercise) if fields["has_notebook"] else None,
+            notebook,
             fields["unreadable"],
             notes=tuple(fields["notes"]),
             is_missing=upload.is_missing,
@@ -113,6 +119,8 @@ class Contents:
             discarded=tuple(fields["discarded"]),
             receipt=Receipt.parse(json.dumps(receipt).encode()) if receipt else None,
             variants=parse_variants(fields["variants"]),
+            transcript=_transcript(transcript, notebook, exercise),
+            transcript_data=transcript,
         )
 
 
@@ -120,9 +128,17 @@ def _notebook(data: bytes, exercise: Exercise) -> Notebook:
     if not data:  # a project's files came without one
         return exercise.notebook
     notebook = parse_notebook(data)
-    if not exercise.recognises(notebook):
+    if not (exercise.recognises(notebook) or is_transcript_of(notebook, exercise.name)):
         return notebook
     return restore_given_cells(notebook, exercise.editions(notebook))[0]
+
+
+def _transcript(data: bytes, notebook: Notebook | None, exercise: Exercise) -> Notebook | None:
+    if notebook is None or exercise.files_only:
+        return None
+    if data:
+        return protected(parse_notebook(data), notebook, exercise)[0]
+    return notebook if is_transcript_of(notebook, exercise.name) else None
 
 
 def work_digest(submission: Submission) -> str:
@@ -132,4 +148,5 @@ def work_digest(submission: Submission) -> str:
     for data in (submission.data, *(file.data for file in files)):
         digest.update(hashlib.sha256(data).digest())
     digest.update("\0".join(ascii(file.path) for file in files if file.is_link).encode())
+    digest.update(submission.transcript_data)
     return digest.hexdigest()

@@ -14,6 +14,8 @@ from labkit.grading.handin import hand_in, rehearsal
 from labkit.grading.submissions.discovery import find_submissions
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
 from labkit.grading.submissions.transcript import TRANSCRIPT_FILE
+from labkit.instructor.gradebook.record.contents import Contents
+from labkit.instructor.gradebook.record.facts import Upload
 from labkit.lessons.recording import restore
 from labkit.lessons.recording.lesson_transcript import LessonTranscript
 from labkit.records.course.answers import record
@@ -63,7 +65,10 @@ def run(capsys, monkeypatch):
 def graded(tmp_path, files):
     put(tmp_path / "in/ada", files)
     grader = tiny_grader(tmp_path / "instructor")
-    return grader.grade(*find_submissions(tmp_path / "in", grader.exercise))
+    [submission] = find_submissions(tmp_path / "in", grader.exercise)
+    store = Contents(tmp_path / "contents")  # `labkit grade` replays what it has stored
+    upload = Upload(student="ada", work="", content=store.put_submission(submission))
+    return grader.grade(store.submission(upload, grader.exercise))
 
 
 def test_a_notebook_that_earns_checks_mark_is_replayed_once_and_alone(desk, ran, run, labs):  # noqa: F811
