@@ -164,7 +164,7 @@ MECHANISMS = {
     "virtual IP": "virtual IP",
     "mesh": "(?i)routing mesh|replaces the published",
     "tunnel": "VTEP|Encapsulation",
-    "Service": "is Service",
+    "Service": "stands for Service",
     "node port": "is a port of this node",
     "proxy": "proxies|The proxy",
 }
