@@ -144,11 +144,15 @@ def _copy_work(source: str, target: str) -> None:
     """Copy the student's files and links. One that has a given file's name replaces it."""
 
     def make_room(parent: str, names: list[str]) -> list[str]:
-        for name in names:
-            path = Path(target, os.path.relpath(parent, source), name)
-            if path.is_file():
-                path.unlink()
-        return []
+        relative = os.path.relpath(parent, source)
+        directory = Path(target, relative)
+        # Below a given link such as `here -> .`, a link's `..` could lead out of the tree.
+        is_aliased = directory.resolve() != Path(os.path.realpath(target), relative)
+        skipped = [name for name in names if is_aliased and Path(parent, name).is_symlink()]
+        for name in set(names) - set(skipped):
+            if (directory / name).is_file():
+                (directory / name).unlink()
+        return skipped
 
     shutil.copytree(source, target, symlinks=True, ignore=make_room, dirs_exist_ok=True)
 
