@@ -1,0 +1,29 @@
+"""However a student has worked, the first Hand in and `labkit grade` give Check's mark."""
+
+import pytest
+
+from tests.course.conftest import ROOT, need_images, temporary_lab
+from tests.support.learners.cohort import EXERCISES, run_class
+from tests.support.seed import SEED
+
+SAMPLE = "02-running-containers"
+
+
+@pytest.mark.namespaces
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param(name, marks=[] if name == SAMPLE else [pytest.mark.release])
+        for name in EXERCISES
+    ],
+)
+def test_a_careless_student_keeps_the_mark_of_check(name, tmp_path, monkeypatch):
+    monkeypatch.setenv("LABKIT_LESSON_LABS", "on")
+    monkeypatch.delenv("LABKIT_ANSWERS", raising=False)
+    with temporary_lab() as paths:
+        need_images(paths, ROOT / "exercises" / name)
+    [marks] = run_class(name, [SEED], tmp_path)
+    print((tmp_path / f"{marks.name}.log").read_text())
+    assert marks.is_fair, marks.describe(tmp_path)
+    assert marks.check > 0, "this student shows nothing"
