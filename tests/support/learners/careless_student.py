@@ -271,7 +271,7 @@ class CarelessStudent:
             self.enter(source)
             source = ""
         spoiler = self.removal(source) or 'answer("evidence", "spoiled")'
-        self.enter_in_cell(f"{source}\nimport time\ntime.sleep(600)\n{spoiler}".strip(), 3)
+        self.enter_in_cell(f"{source}\nimport time\ntime.sleep(5)\n{spoiler}".strip(), 2)
 
     def enter_in_cell(self, source, interrupt_after_s=None):
         self.define_lost_names(source)
@@ -383,7 +383,10 @@ class CarelessStudent:
         if not self.has_cluster and any("busybox:1.38" in step.source for step in self.steps):
             command = "%docker run --init --name stuck busybox:1.38 sleep 1d"
         self.enter(command, interrupt_after_s=1.5)
-        self.cells_run = [cell for cell in self.cells_run if cell.source != command]
+        for cell in [cell for cell in self.cells_run if cell.source == command]:
+            self.cells_run.remove(cell)
+            if self.random.random() < 0.8:  # left there, it takes a cell's whole time limit
+                cell.source = ""
         if "stuck" in command:
             self.enter("%docker rm -f stuck")
 

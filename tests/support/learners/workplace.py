@@ -39,7 +39,7 @@ def log(action, output=""):
 
 
 class SavingKernel(Kernel):
-    """A kernel whose front end saves the notebook when an output asks for that, as save.js does."""
+    """A kernel whose front end saves when an output asks for that, and agrees to a transcript."""
 
     def __init__(self, path, environment, save):
         variables = {"JPY_SESSION_NAME": str(path), SERVER_VARIABLE: "1"}
@@ -47,10 +47,15 @@ class SavingKernel(Kernel):
         self.save = save
 
     def _messages(self, request, interrupt_after_s):
-        for kind, content in super()._messages(request, interrupt_after_s):
-            if content.get("metadata", {}).get("labkit", {}).get("save"):
-                self.save({"output_type": kind, **content})
-            yield kind, content
+        for _ in range(3):  # Hand in may take longer than a lesson's cell
+            for kind, content in super()._messages(request, interrupt_after_s):
+                metadata = content.get("metadata", {}).get("labkit", {})
+                if "save" in metadata:
+                    self.save({"output_type": kind, **content})
+                if "transcript" in metadata:
+                    log("agree", self.client.get_stdin_msg(timeout=60)["content"]["prompt"])
+                    self.client.input("y")
+                yield kind, content
 
 
 class Terminal:
@@ -88,7 +93,7 @@ class Terminal:
             self.shell.sendintr()
         else:
             self.shell.expect_exact(PROMPT)
-        output = strip_ansi(self.shell.before).replace("\r", "")
+        output = strip_ansi(self.shell.before).replace("\r", "").rpartition("\n")[0]
         if timeouts:  # a Ctrl-C that came too late has drawn another prompt
             self.shell.sendline("echo ready$?")
             self.shell.expect(r"ready\d")
