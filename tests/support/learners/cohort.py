@@ -152,10 +152,11 @@ def grade(name, students, out):
             (grades / "grades.csv").open(encoding="utf-8-sig") as file,
         ):
             rows = {row["student"]: row for row in csv.DictReader(file)}
+        review = "".join(path.read_text() for path in grades.glob("needs-review.csv"))
     for marks in students:
         row = rows.get(f"student{marks.seed}", {})
         with (out / f"{marks.name}.log").open("a") as log:
-            print("labkit grade", process.stdout, process.stderr, row, sep="\n", file=log)
+            print("labkit grade", process.stdout, process.stderr, row, review, sep="\n", file=log)
         marks.grade, marks.is_graded = float(row["score"]) if row.get("score") else None, True
         marks.save(out)
 
@@ -176,6 +177,8 @@ def run_class(name, seeds, out, deadline=math.inf):
 
 def _run_class_in_worker(*args):
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the labs are still stopped
+    # After `COMMAND &`, every descendant would ignore the students' Ctrl-C.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     with ExitStack() as stack:
         with suppress(OSError):  # only root gets a network of its own
             stack.enter_context(own_network())
