@@ -26,10 +26,6 @@ PROMPT = "student's prompt> "
 # Without line editing, a tab in a here-document completes nothing.
 BASHRC = f'PS1="{PROMPT}" PS2=; set +o emacs +H; stty -echo\n'
 _SIMPLE_NAMES = "{k: v if type(v) is int else str(v) for k, v in globals().items() if k[0] != '_'}"
-_OFFER = (
-    '__import__("importlib").import_module("labkit.jupyter.magics.panel_requests")'
-    '.publish_terminal_cells(get_ipython(), "{}")'
-)
 _COMMAND_TIMEOUT_S = 300
 
 
@@ -209,12 +205,9 @@ class Workplace:
     def hand_in(self):
         """Press Hand in once, and agree to what it asks. Return the mark that it shows, if any."""
         self.save()
-        offer = self.press(_OFFER.format(self.path.name)).outputs[-1]["data"]["application/json"]
-        for above, code in reversed(offer["cells"]):
-            log(self.add_cell(self.cell(above), code).source)
         [cell] = [cell for cell in self.notebook.cells if cell.source.strip() == "%handin"]
         text = self.run(cell)
-        print(text)
+        print(text)  # in full
         match = re.search(r"\.zip gets ([\d.]+) of", text)
         return match and float(match[1])
 
