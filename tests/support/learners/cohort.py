@@ -23,6 +23,7 @@ import sys
 import tempfile
 import time
 import traceback
+import zipfile
 from collections import Counter
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from contextlib import ExitStack, closing, redirect_stdout, suppress
@@ -31,6 +32,7 @@ from itertools import count, islice
 from pathlib import Path
 
 from labkit.client.shutdown import remove_lab, take_down
+from labkit.grading.submissions.receipt import RECEIPT_FILE
 from labkit.lessons.copy.copy_seed import SEED_FILE
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.records.course.seed_cell import DRAWN_SEEDS
@@ -56,6 +58,7 @@ class Marks:
     check: float | None = None
     hand_in: float | None = None
     grade: float | None = None
+    replayed: str = ""
     is_graded: bool = False
     error: str = ""
     habits: dict[str, int] = field(default_factory=dict)
@@ -85,7 +88,7 @@ class Marks:
         line = (
             f"{self.exercise} seed {self.seed}: {self.verdict}: Check {self.check} of {self.max}, "
             f"Hand in {self.hand_in}, grade {self.grade} "
-            f"(work {self.work_s:.0f} s, Hand in {self.hand_in_s:.0f} s)"
+            f"({self.replayed}; work {self.work_s:.0f} s, Hand in {self.hand_in_s:.0f} s)"
         )
         if self.is_fair:
             return line
@@ -125,7 +128,9 @@ def take_exercise(marks, paths, out):
                 marks.habits, marks.work_s = dict(student.habits), time.monotonic() - started
                 marks.hand_in = workplace.hand_in()
                 marks.hand_in_s = time.monotonic() - started - marks.work_s
-            shutil.copy(path.with_suffix(".zip"), out / f"{marks.name}.zip")
+            archive = shutil.copy(path.with_suffix(".zip"), out / f"{marks.name}.zip")
+            receipt = zipfile.Path(archive, f"{name}/{RECEIPT_FILE}")
+            marks.replayed = json.loads(receipt.read_text()).get("replayed", "notebook")
         except Exception as error:  # noqa: BLE001  # the other students still work
             traceback.print_exc(file=log)
             marks.error = repr(error)[:200]
