@@ -37,6 +37,10 @@ _UP_TO_0_10 = (
     (".practice.scheduler.stages import expect_stage", ".exercises import expect_stage"),
     (".cluster.raft.commit import maybe_commit", ".exercises import maybe_commit"),
 )
+_DRILL_REPAIR = re.compile(
+    r"(?m)^Runner\(choose_drill\((seed, '[\w-]+', \d), assigned=True\), Path\.cwd\(\)\)\.repair\(\)"
+)
+"""The last line of an assigned drill's solution.ipynb, which called an internal class."""
 FORMER_SOLUTION_PACKAGES = r"notebook\W+(?:import\W+)?(?:drills|project|grading)"
 """A pattern for the packages that held the solutions, however a submission has imported them."""
 
@@ -45,7 +49,8 @@ def upgrade_imports(source: str) -> str:
     """Return Python code or a cell with today's imports. Every line keeps its number."""
     for old, new in (*_UP_TO_0_7, *_UP_TO_0_10):
         source = _replace(source, old, new)
-    return source
+    repair = r"from labkit.solutions import repair_assignment; repair_assignment(\1)"
+    return _DRILL_REPAIR.sub(repair, source)
 
 
 def upgrade_file(source: bytes) -> bytes:

@@ -142,3 +142,11 @@ def test_a_name_that_moved_twice_is_recognized_in_both_spellings():
     spellings = list(earlier_spellings("from labkit.exercises import examine"))
     assert "from labkit.practice.project.assignment import examine" in spellings
     assert "from labkit.notebook.project.assignment import examine" in spellings
+
+
+def test_the_solution_of_a_drill_that_0_10_assigned_repairs_that_drill(monkeypatch):
+    calls = []
+    monkeypatch.setattr("labkit.solutions.repair_assignment", lambda *args: calls.append(args))
+    line = "Runner(choose_drill(seed, 'volumes', 2, assigned=True), Path.cwd()).repair()"
+    exec(upgrade_imports(f"seed = 7\n{line}"), {})
+    assert calls == [(7, "volumes", 2)]
