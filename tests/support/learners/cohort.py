@@ -32,9 +32,14 @@ from itertools import count, islice
 from pathlib import Path
 
 from labkit.client.shutdown import remove_lab, take_down
+from labkit.grading.handin.packing import collect_work
+from labkit.grading.handin.secret_values import supplied_by
+from labkit.grading.handin.transcript_packing import RecordedWork
 from labkit.grading.submissions.receipt import RECEIPT_FILE
+from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.copy.copy_seed import SEED_FILE
 from labkit.lessons.copy.learner_copy import copy_course
+from labkit.lessons.recording.lesson_transcript import LessonTranscript
 from labkit.records.course.seed_cell import DRAWN_SEEDS
 from labkit.records.labs.labs import all_labs
 from tests.course.conftest import ROOT, temporary_lab
@@ -130,7 +135,9 @@ def take_exercise(marks, paths, out):
                 marks.hand_in_s = time.monotonic() - started - marks.work_s
             archive = shutil.copy(path.with_suffix(".zip"), out / f"{marks.name}.zip")
             receipt = zipfile.Path(archive, f"{name}/{RECEIPT_FILE}")
-            marks.replayed = json.loads(receipt.read_text()).get("replayed", "notebook")
+            marks.replayed = json.loads(receipt.read_text())["replayed"]
+            if marks.verdict == "LOST":
+                (out / f"{marks.name}.ipynb").write_bytes(transcript_of(path, paths))
         except Exception as error:  # noqa: BLE001  # the other students still work
             traceback.print_exc(file=log)
             marks.error = repr(error)[:200]
@@ -139,6 +146,15 @@ def take_exercise(marks, paths, out):
                 take_down(lab.paths, remove_data=True)
                 remove_lab(lab.paths)
     marks.save(out)
+
+
+def transcript_of(path, paths):
+    """Return the notebook that Hand in has tried, and which it packs only if that earns more."""
+    exercise = Exercise.load(ROOT / "exercises" / path.stem)
+    lab = next(lab.paths for lab in all_labs(paths) if lab.directory == path.parent)
+    transcript = LessonTranscript(exercise.name, path.parent, lab)
+    supplied = supplied_by(exercise, path.parent, lab)
+    return RecordedWork(transcript, exercise, collect_work(path, exercise), supplied).notebook()[0]
 
 
 def grade(name, students, out):
@@ -150,7 +166,13 @@ def grade(name, students, out):
             shutil.copy(out / f"{marks.name}.zip", submissions / f"student{marks.seed}/{name}.zip")
         command = [sys.executable, "-m", "labkit.cli", "grade", ROOT / "exercises" / name]
         command += ["--submissions", submissions, "--out", grades, "--jobs", "1"]
-        process = subprocess.run(command, capture_output=True, text=True, check=False)
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+        with subprocess.Popen(command, text=True, **pipes) as process:
+            try:
+                output = process.stdout.read()
+            finally:
+                process.terminate()  # when it is killed, it cannot stop its labs
+                process.wait()
         rows = {}
         with (
             suppress(FileNotFoundError),
@@ -161,7 +183,7 @@ def grade(name, students, out):
     for marks in students:
         row = rows.get(f"student{marks.seed}", {})
         with (out / f"{marks.name}.log").open("a") as log:
-            print("labkit grade", process.stdout, process.stderr, row, review, sep="\n", file=log)
+            print("labkit grade", output, row, review, sep="\n", file=log)
         marks.grade, marks.is_graded = float(row["score"]) if row.get("score") else None, True
         marks.save(out)
 
