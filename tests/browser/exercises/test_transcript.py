@@ -95,7 +95,7 @@ def test_a_manifest_is_corrected_and_applied_again(browser):
                 "kubectl delete service flims",
                 "sed -i s/stabel/stable/ films.yaml",
                 "kubectl apply -f films.yaml",
-                'kubectl patch service films -p "spec: {ports: [{nodePort: $node_port, port: 80}]}"',
+                'kubectl patch svc films -p "spec: {ports: [{nodePort: $node_port, port: 80}]}"',
                 "kubectl wait --for=condition=Ready pod/site --timeout=80s",
             )
             student.select("## Level 1")
