@@ -13,6 +13,7 @@ from labkit.base.output.listing import abbreviate
 from labkit.base.output.sanitize import for_terminal
 from labkit.client.shutdown import remove_lab, take_down
 from labkit.client.storage import find_parts, free_bytes, remove_parts
+from labkit.records.grader_mode import is_grading
 from labkit.records.labs.labs import all_labs
 
 _MAX_NAMED = 8
@@ -25,6 +26,8 @@ def _labs(paths: LabPaths) -> list[LabPaths]:
 
 def stop_labs(paths: LabPaths) -> str:
     """Stop all labs of the learner who has this one, and return the text that says so."""
+    if is_grading():  # the student's lab started again for their next step, which this one cannot
+        return "The grader's lab keeps running.\n"
     paths = paths.own
     # All at once, so that one that cannot be stopped leaves no other running.
     with ThreadPoolExecutor() as pool:

@@ -51,6 +51,7 @@ def begin(root: str = ".") -> None:
         _replay()
     if shell := get_ipython():
         shell.extension_manager.load_extension("labkit")
+        shell.ask_exit = lambda: None  # after `exit`, the student went on in a new kernel
     set_variables({"KUBE_EDITOR": "true"})  # a later patch repeats the change of `kubectl edit`
     _replays[:] = [_Replay(Path(os.path.abspath(root)), dict(ENVIRONMENT))]
 

@@ -68,6 +68,7 @@ def test_the_transcript_earns_what_check_gave(own_lab, tmp_path):  # noqa: F811
         student.type("mkdir sub; echo in-sub > sub/name")
         student.run("task", "%cd sub")
         student.run("task", "%docker volume create $(cat name)")
+        student.run("task", "%lab down")
         student.kernel.close()
         student.kernel = open_notebook(path)
         student.run("begin")
