@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shlex
 import stat
 from base64 import b64decode, b64encode
@@ -25,6 +26,12 @@ from labkit.lessons.recording.transcript import Entry
 from labkit.records.course.judged_by import with_record
 from labkit.records.course.markup import is_work
 from labkit.records.course.notebook_file import Attachment, Cell, notebook_text, parse_notebook
+
+_ONLY_PLUMBING = re.compile(
+    r"(#.*\n)?from labkit import repeat(\nrepeat\.(begin|enter|watch)\(.*)+"
+)
+"""A cell that holds nothing of the student's that the other cells do not."""
+_FOLDING_KEYS = {"jupyter", "nbgrader"}
 
 
 class RecordedWork:
@@ -119,13 +126,10 @@ class RecordedWork:
     def offer(self, kept: Collection[Secret]) -> tuple[TranscriptOffer, list[str]]:
         """Return the transcript as the student reads it, and what it cannot repeat."""
         built = self.notebook(kept)[1]
-        cells = [cell["source"] for cell in built.cells]
-        # The given cells and labkit's own are shown only on request.
-        folded = [
-            index
-            for index, cell in enumerate(built.cells)
-            if cell["metadata"].keys() & {"jupyter", "nbgrader"}
-        ]
+        shown = [cell for cell in built.cells if not _ONLY_PLUMBING.fullmatch(cell["source"])]
+        cells = [cell["source"] for cell in shown]
+        # The given cells and the files are shown only on request.
+        folded = [n for n, cell in enumerate(shown) if cell["metadata"].keys() & _FOLDING_KEYS]
         return TranscriptOffer(cells, folded), list(dict.fromkeys(built.omissions))
 
     @property

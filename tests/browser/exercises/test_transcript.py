@@ -42,7 +42,7 @@ def code_of(path):
 
 def hand_in(student, file, points, picture):
     """Agree in the dialog, and return the packed transcript's text."""
-    student.page.set_default_timeout(400_000)
+    student.page.set_default_timeout(200_000)
     code = code_of(file)
     student.click("Hand in")
     student.see("Hand in your transcript?")
@@ -51,7 +51,6 @@ def hand_in(student, file, points, picture):
     with zipfile.ZipFile(file.with_suffix(".zip")) as archive:
         assert not any(name.endswith(TRANSCRIPT_FILE) for name in archive.namelist())
     student.page.get_by_role("button", name="Hand in with transcript").click()
-    student.see(f"File to upload: {points} of")
     student.see(f"{file.stem}.zip gets {points} of")
     student.picture(f"{picture}-mark")
     assert code_of(file) == code

@@ -52,8 +52,9 @@ def test_the_transcript_earns_what_check_gave(own_lab, tmp_path):  # noqa: F811
         notebook_cell("code", "task", "", is_solution=True),
         notebook_cell("code", "check", "%check"),
     ]
-    for name in (f"{NAME}.ipynb", "solution.ipynb"):
-        (source / name).write_text(notebook_text(cells))
+    (source / f"{NAME}.ipynb").write_text(notebook_text(cells))
+    cells[1]["source"] = "answer('first', 1)"
+    (source / "solution.ipynb").write_text(notebook_text(cells))
     path = release_exercise(Exercise.load(source), tmp_path / "ada") / f"{NAME}.ipynb"
     with closing(TerminalStudent(path, is_real=False)) as student:
         student.run("begin")
