@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import shutil
 import signal
+import sys
 import threading
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -59,8 +60,9 @@ def begin(root: str = ".") -> None:
 def enter(directory: str) -> None:
     """Change to the directory in which a step ran."""
     path = _replay().root / directory
-    os.makedirs(path, exist_ok=True)
-    os.chdir(path)
+    with suppress(OSError):  # the sandbox lacks most directories outside the exercise's
+        os.makedirs(path, exist_ok=True)
+        os.chdir(path)
 
 
 def _digest(name: str) -> str:
@@ -92,9 +94,11 @@ def _change(name: str, change: Callable[[Path], object]) -> None:
     replay = _replay()
     if replay.keeps_changes and replay.watched.get(name) != _digest(name):
         return
-    with suppress(PermissionError):  # a container owns it, and has written it here too
+    try:
         (replay.root / name).parent.mkdir(parents=True, exist_ok=True)
         change(replay.root / name)
+    except OSError as error:  # a container may own it, and the other files must still arrive
+        print(f"cannot restore {name}: {error.strerror}", file=sys.stderr)
     replay.watched[name] = _digest(name)
 
 
