@@ -148,7 +148,7 @@ def test_a_learner_goes_on_with_the_edition_that_they_began(classroom, published
     monkeypatch.chdir(path.parent)
     monkeypatch.setattr(rehearsal, "open_grader", classroom.open_grader)
     with original_exercise(source) as exercise:
-        outcome = hand_in(Selection.from_environment(), path, exercise)
+        outcome = hand_in(Selection.from_environment(), path, exercise, lambda _offer: False)
     assert (outcome.score, outcome.hidden_points) == (2, 1)
     assert "earlier edition 1" in outcome.notes[0]
     assert instant.next_hint(check="sum", selection=Selection.from_environment()).text == "add"
