@@ -73,7 +73,9 @@ def test_check_and_hand_in_record_what_judged_the_work(classroom, monkeypatch):
     monkeypatch.setattr(rehearsal, "open_grader", classroom.open_grader)
     assert instant.check(selection=Selection.from_environment()).to_json()["judged_by"] == expected
     with original_exercise(folder) as original:
-        archive = hand_in(Selection.from_environment(), folder / NOTEBOOK, original).archive
+        archive = hand_in(
+            Selection.from_environment(), folder / NOTEBOOK, original, lambda _offer: False
+        ).archive
     with zipfile.ZipFile(archive) as packed:
         receipt = json.loads(packed.read(f"{tiny.NAME}/{RECEIPT_FILE}"))
         notebook = parse_notebook(packed.read(f"{tiny.NAME}/{NOTEBOOK}"))
