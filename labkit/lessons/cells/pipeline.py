@@ -47,6 +47,7 @@ class Slot(Enum):
     TRANSCRIPT = auto()  # it records the lab and the directory that the exercise has entered
     CHAPTER = auto()
     EARLIER_CHAPTER = auto()
+    INTERRUPTS = auto()  # a transcript's replay counts from the start of the cell's own code
 
 
 def request_part(shell: InteractiveShell, part: str) -> dict[str, Any]:

@@ -19,6 +19,7 @@ from pathlib import Path
 from labkit.base.errors import Conflict
 from labkit.base.variables import ENVIRONMENT
 from labkit.lessons.cells.kernel_selection import set_variables
+from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
 from labkit.lessons.recording.folder import read_version
 from labkit.records.grader_mode import is_grading
 
@@ -149,25 +150,28 @@ def link(name: str, target: str) -> None:
     _change(name, change)
 
 
+class _Interrupts(Stage):
+    """The stage that interrupts one cell."""
+
+    slot = Slot.INTERRUPTS
+
+    def __init__(self, after_s: Sequence[float]) -> None:
+        self._after_s = after_s
+
+    def start_cell(self, cell: CellRun) -> None:
+        for seconds in self._after_s:
+            arguments = (threading.get_ident(), signal.SIGINT)
+            timer = threading.Timer(seconds, signal.pthread_kill, arguments)
+            timer.start()
+            cell.cleanup.callback(timer.cancel)
+        self._after_s = ()
+
+
 def interrupt_next_cell(after_s: Sequence[float]) -> None:
     """Interrupt the next cell at each of these times from its start, unless it has ended."""
     from IPython import get_ipython
 
-    events, arguments = get_ipython().events, (threading.get_ident(), signal.SIGINT)
-    timers = [threading.Timer(seconds, signal.pthread_kill, arguments) for seconds in after_s]
-
-    def start(_info: object) -> None:
-        events.unregister("pre_run_cell", start)
-        events.register("post_run_cell", cancel)
-        for timer in timers:
-            timer.start()
-
-    def cancel(_result: object) -> None:
-        events.unregister("post_run_cell", cancel)
-        for timer in timers:
-            timer.cancel()
-
-    events.register("pre_run_cell", start)
+    pipeline_of(get_ipython()).add(_Interrupts(after_s))
 
 
 def restart_kernel(names: Collection[str], variables: Collection[str] = ()) -> None:
