@@ -147,9 +147,8 @@ def test_a_students_files_are_staged_and_nothing_remains_of_a_closed_lab(
     factory, exercise, sandbox, tmp_path
 ):
     lab = factory.open(exercise, attachments=[Attachment("app/run", b"id", is_executable=True)])
-    staging, target = sandbox.plan.copies[-1]
-    script = Path(staging, "app/run")
-    assert (target, script.read_bytes()) == (sandbox.plan.cwd, b"id")
+    script = Path(sandbox.plan.work, "app/run")
+    assert script.read_bytes() == b"id"
     assert os.access(script, os.X_OK)
     assert lab.close() == []
     assert [path.name for path in tmp_path.glob("work/*/*")] == ["lock"]
