@@ -34,7 +34,7 @@ _TEXT = """
 %hint [--level N] [--stage N] [EXERCISE] [CHECK]: the next hint, one at a time
     %hint
     %hint --stage 2
-%handin [--transcript ANSWER] [EXERCISE]: pack your work into one file, and show the mark that it gets
+%handin [--transcript yes] [EXERCISE]: pack your work into one file, and show the mark that it gets
     %handin
 %rehearse [NOTEBOOK]: grade the saved notebook as your instructor will
     %rehearse

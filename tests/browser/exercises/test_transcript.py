@@ -97,7 +97,6 @@ def test_a_manifest_is_corrected_and_applied_again(browser):
                 'kubectl patch svc films -p "spec: {ports: [{nodePort: $node_port, port: 80}]}"',
                 "kubectl wait --for=condition=Ready pod/site --timeout=80s",
             )
-            student.select("## Level 1")
             student.click("Check")
             student.see_result(f"{name}: 3 of")
             assert "stabel" in hand_in(student, lab.folder / path, 3, "transcript-17")
