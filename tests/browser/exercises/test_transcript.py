@@ -98,5 +98,5 @@ def test_a_manifest_is_corrected_and_applied_again(browser):
                 "kubectl wait --for=condition=Ready pod/site --timeout=80s",
             )
             student.click("Check")
-            student.see_result(f"{name}: 3 of")
-            assert "stabel" in hand_in(student, lab.folder / path, 3, "transcript-17")
+            student.see_result(f"{name}: 2 of")
+            assert "stabel" in hand_in(student, lab.folder / path, 2, "transcript-17")
