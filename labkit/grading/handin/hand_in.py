@@ -36,6 +36,7 @@ from labkit.grading.handin.transcript_offer import (
     OFFER_PREFIX,
     QUESTION,
     TranscriptOffer,
+    describe_failure,
     describe_gain,
 )
 from labkit.grading.handin.transcript_packing import RecordedWork
@@ -255,6 +256,8 @@ def _with_transcript(
     # Where nothing can be graded, the transcript is the safer one if the notebook lacks any step.
     is_better = version.score > notebook.score + EPSILON if notebook.result else recorded.has_more
     if not is_better:
+        if version.result is not None:
+            outcome.notes.append(describe_failure(version.result))
         return notebook
     offer = replace(
         offer,

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from labkit.grading.replay.receipts import visible_score
 from labkit.grading.reports.result import Result
-from labkit.lessons.checks.report import format_points
+from labkit.lessons.checks.report import first_code_line, format_points
 
 QUESTION = "Hand in this transcript with your notebook? [y/N] "
 OFFER_PREFIX = "transcript: "
@@ -36,6 +36,19 @@ class TranscriptOffer:
     @property
     def text(self) -> str:
         return "\n\n".join(["Your transcript:", *self.cells, "-" * 72, *self.paragraphs])
+
+
+def describe_failure(transcript: Result) -> str:
+    """Return a note on a transcript that earns no more than the notebook."""
+    score = visible_score(transcript)
+    note = f"your transcript gets {'no mark' if score is None else format_points(score)}"
+    if transcript.status not in ("ok", "partial"):
+        note += f" ({transcript.reason})"
+    note += ", and so is not packed"
+    for cell in transcript.evidence.get("cells", ()):
+        if cell["is_failure"]:
+            return f"{note}; `{first_code_line(cell['source'])}` fails only in its replay"
+    return note
 
 
 def describe_gain(notebook: Result | None, transcript: Result | None) -> str:

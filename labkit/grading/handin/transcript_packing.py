@@ -17,6 +17,7 @@ from labkit.grading.handin.secret_values import RedactedWork, Supplied
 from labkit.grading.handin.transcript_offer import TranscriptOffer
 from labkit.grading.replay.transcript_notebook import TranscriptNotebook, only_shows
 from labkit.grading.sandbox.plan import LAB_HOME, LAB_RUN, STUDENT_HOME
+from labkit.grading.submissions.original import is_original_lost
 from labkit.grading.submissions.transcript import METADATA_KEY
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.recording.folder import read_file
@@ -93,7 +94,8 @@ class RecordedWork:
         paths = dict.fromkeys(roots, f"{STUDENT_HOME}/{name}")
         paths |= {str(lab.home): LAB_HOME, str(lab.run): LAB_RUN}
         entries = [self._redacted(entry, kept) for entry in _with_whole_inputs(self._entries)]
-        built = TranscriptNotebook(self._exercise, entries, paths)
+        has_original = not is_original_lost(self._transcript.root)
+        built = TranscriptNotebook(self._exercise, entries, paths, has_original=has_original)
         seeds = [cell for cell in self._notebook.code if "parameters" in cell.tags]
         for cell, seed in zip(built.cells, seeds[:1], strict=False):
             if "parameters" in cell["metadata"]["tags"]:

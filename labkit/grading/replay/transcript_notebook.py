@@ -25,6 +25,7 @@ import stat
 from base64 import b64decode
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from itertools import takewhile
 from textwrap import indent
 from typing import Any
 
@@ -40,6 +41,7 @@ from labkit.lessons.recording.timeline import TimedCommand, timeline
 from labkit.lessons.recording.transcript import Entry
 from labkit.lessons.recording.typed_command import TypedCommand, read_commands
 from labkit.records.course.course_panel import PANEL_CELL
+from labkit.records.course.given_files import OWN_FILES
 from labkit.records.course.markup import is_work
 from labkit.records.course.notebook_file import Cell, notebook_cell
 
@@ -53,7 +55,8 @@ class TranscriptNotebook:
 
     `home` is the exercise's directory, relative to the entries' paths. `sandbox_paths` maps paths
     of the student's machine to those of the replay. Without `uses_magics`, each command runs as a
-    process of its own.
+    process of its own. Without `has_original`, the exercise was recovered from the student's
+    directory, so its files are not known to be given.
 
     `must_succeed` has the first line of each cell that succeeded for the student, by its number.
     `omissions` are the reasons why the replay may earn less than the student's lab held.
@@ -67,6 +70,7 @@ class TranscriptNotebook:
         *,
         home: str = ".",
         uses_magics: bool = True,
+        has_original: bool = True,
     ) -> None:
         self.cells: list[dict[str, Any]] = []
         self.must_succeed: dict[int, str] = {}
@@ -88,6 +92,7 @@ class TranscriptNotebook:
         self._cwd: str | None = home
         self._variables: Mapping[str, str] = {}
         self._seen_paths: set[str] = set()
+        self._has_original = has_original
         self._add_beginning()
         checks = [entry for entry in entries if entry["kind"] == "check"]
         for entry in entries:
@@ -108,6 +113,11 @@ class TranscriptNotebook:
         records = [{"question": entry["question"], "reply": entry["reply"]} for entry in replies]
         for record in ({"pasted": pasted}, *records):
             self._add_output({"text/plain": ""}, {"labkit": record})
+        if not self._has_original:  # the replay's directory has the files as they are in the end
+            first = takewhile(lambda entry: "id" not in entry, self._entries)
+            paths = dict.fromkeys(e["path"] for e in self._entries if e["kind"] == "file")
+            later = paths.keys() - {entry.get("path") for entry in first}
+            self._calls += [f"repeat.remove({inside_path(path)!r})" for path in sorted(later)]
 
     def _add_entry(self, entry: Entry) -> None:
         kind, step = entry["kind"], entry.get("id", "")
@@ -134,6 +144,8 @@ class TranscriptNotebook:
             self._add_file(entry)
         elif kind == "kernel" and not self.is_blank:
             arguments = f"names={entry['names']!r}, variables={entry['variables']!r}"
+            if engine := entry.get("engine"):
+                arguments += f", engine={engine!r}"
             self._calls.append(f"repeat.restart_kernel({arguments})")
         elif kind == "resume":
             self._add_text("The lab was stopped here, and started again.")
@@ -248,7 +260,9 @@ class TranscriptNotebook:
         data, name = b64decode(entry.get("data", "")), os.path.relpath(path, self._home)
         is_first = path not in self._seen_paths
         self._seen_paths.add(path)
-        is_given = not name.startswith("..") and self._exercise.provides(name)
+        is_given = name in OWN_FILES
+        if self._has_original and not name.startswith(".."):
+            is_given = self._exercise.provides(name)
         if is_given:
             is_edited = not mode or (stat.S_ISREG(mode) and self._exercise.is_edited(name, data))
             if entry["kind"] == "file" and is_edited and not is_steps:
@@ -258,7 +272,7 @@ class TranscriptNotebook:
         elif entry["kind"] == "skipped" or (path.startswith("..") and stat.S_ISDIR(mode)):
             if not is_steps:
                 self.omissions.append(f"the file {path} was not recorded")
-        elif not (is_first and self._is_as_given(name, data, mode)):
+        elif not (is_first and self._has_original and self._is_as_given(name, data, mode)):
             if not is_steps:
                 self._add_skipped_cells(None)
             call = self._file_call(inside_path(path), data, mode)

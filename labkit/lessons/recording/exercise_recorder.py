@@ -129,8 +129,7 @@ class ExerciseRecorder(Stage):
             with self._writing() as transcript:
                 transcript.begin()
                 if not (self._has_run or is_button):
-                    names = [name for name in self._shell.user_ns if not name.startswith("_")]
-                    transcript.add("kernel", names=names, variables=self.restored_variables)
+                    transcript.add("kernel", **self._kernel_state())
                     self._has_run = True
                 self._step = transcript.begin_step(
                     "cell", source=cell.source, cell_id=cell.id or "", pasted=pasted
@@ -160,6 +159,14 @@ class ExerciseRecorder(Stage):
         self.lab = publish(replace(cell.selection, cell_run="")).paths
         if was_running:
             history.open_exercise(self.exercise, self.path.parent, paths=self.lab)
+
+    def _kernel_state(self) -> dict[str, Any]:
+        """Return what this kernel has before its first cell."""
+        names = [name for name in self._shell.user_ns if not name.startswith("_")]
+        # A context has the same name in every lab, but DOCKER_HOST overrides it.
+        context = "" if os.getenv("DOCKER_HOST") else os.getenv("DOCKER_CONTEXT", "")
+        engine = {"DOCKER_HOST": "", "DOCKER_CONTEXT": context} if context else {}
+        return {"names": names, "variables": self.restored_variables, "engine": engine}
 
     def _note(self, kind: str, **fields: Any) -> None:
         if self._step and kind in ("reply", "edit"):

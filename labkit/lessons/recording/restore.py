@@ -11,7 +11,7 @@ import shutil
 import signal
 import sys
 import threading
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -174,8 +174,13 @@ def interrupt_next_cell(after_s: Sequence[float]) -> None:
     pipeline_of(get_ipython()).add(_Interrupts(after_s))
 
 
-def restart_kernel(names: Collection[str], variables: Collection[str] = ()) -> None:
-    """Forget what cells have defined, except the `names` and `variables` that a new kernel had."""
+def restart_kernel(
+    names: Collection[str], variables: Collection[str] = (), engine: Mapping[str, str] | None = None
+) -> None:
+    """Forget what cells have defined, except the `names` and `variables` that a new kernel had.
+
+    `engine` has that kernel's variables which select an engine, if it is not the lab host's.
+    """
     from IPython import get_ipython
 
     shell, initial = get_ipython(), _replay().environment
@@ -184,3 +189,4 @@ def restart_kernel(names: Collection[str], variables: Collection[str] = ()) -> N
             del shell.user_ns[name]
     own = {*initial, *ENVIRONMENT} - {*variables, "PATH", "KUBECONFIG"}
     set_variables({name: initial.get(name) for name in own if not name.startswith("LABKIT_")})
+    set_variables(engine or {})

@@ -10,7 +10,7 @@ A *step* is a run of a cell or a typed command. Each entry has a `kind` and the 
     file       a path's new `mode` and `content`. It changed during the step `by`, or between steps
     skipped    like `file`, for one that is too large
     content    the bytes of a file, stored once under their `digest`
-    kernel     a kernel starts, with these `names` and `variables`
+    kernel     a kernel starts, with these `names`, `variables` and `engine`
     resume     the lab was stopped, and has started again
     check      Check has given a `score`
     agreed     the student has agreed to hand in the first `count` entries

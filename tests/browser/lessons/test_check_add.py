@@ -1,8 +1,5 @@
 """`%check --add` in JupyterLab appends a command that was typed in a terminal."""
 
-import subprocess
-import sys
-
 import pytest
 
 CHECKS = """
@@ -30,9 +27,8 @@ def test_the_missing_code_appears_in_a_new_cell(notebook, lab):
     page = view.page
     run_cell(page, 0)
     run_cell(page, 1)
-    page.get_by_text("VOLUME NAME").wait_for()
-    argv = [sys.executable, "-m", "labkit.cli", "docker", "volume", "create", "shop"]
-    subprocess.run(argv, cwd=folder, env=lab.environment, check=True)
+    page.wait_for_function(f"{CELLS}[1].model.executionCount > 0")
+    lab.labkit("docker volume create shop")
     run_cell(page, 2)
     page.wait_for_function(f"{CELLS}.length === 4")
     source = page.evaluate(f"{CELLS}[3].model.sharedModel.getSource()")

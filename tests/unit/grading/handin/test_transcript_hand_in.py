@@ -117,7 +117,7 @@ def test_the_notebooks_own_cells_in_another_order_need_no_consent(desk, ran, run
 
 def test_a_transcript_that_earns_no_more_is_not_offered(desk, ran, run):  # noqa: F811
     ran("private = 1")
-    run("--transcript", "yes")
+    assert "your transcript gets 2, and so is not packed" in run("--transcript", "yes").out
     assert TRANSCRIPT_FILE not in contents(desk)
 
 

@@ -11,6 +11,7 @@ import sys
 from base64 import b64encode
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -183,6 +184,19 @@ def test_a_steps_own_output_stays_and_what_was_saved_meanwhile_arrives(monkeypat
     ran("Path('token').write_text('the replay\\'s')", meanwhile=meanwhile)
     files = {path.name: path.read_text() for path in replay(monkeypatch, Path=Path).iterdir()}
     assert files == {"token": "the replay's", "notes": "saved meanwhile"}
+
+
+def test_a_new_kernel_keeps_the_context_that_a_given_cell_has_selected(monkeypatch):
+    shell = SimpleNamespace(user_ns={"kept": 1, "stale": 2}, user_ns_hidden={})
+    monkeypatch.setattr("IPython.get_ipython", lambda: shell)
+    monkeypatch.setenv("DOCKER_HOST", "unix:///run/labkit/docker.sock")
+    monkeypatch.setenv("DOCKER_CONTEXT", "default")
+    restore._replays.append(restore._Replay(Path.cwd(), dict(os.environ)))
+    ran("x = 1")
+    engine = {"DOCKER_HOST": "", "DOCKER_CONTEXT": "manager-1"}
+    transcript().add("kernel", names=["kept"], variables=[], engine=engine)
+    exec(built().cells[-1]["source"])
+    assert (shell.user_ns, engine.items() <= os.environ.items()) == ({"kept": 1}, True)
 
 
 def test_a_transcript_overwrites_nothing_outside_the_sandbox():
