@@ -184,7 +184,8 @@ def restart_kernel(
     from IPython import get_ipython
 
     shell, initial = get_ipython(), _replay().environment
-    for name in shell.user_ns.keys() - {*names, *shell.user_ns_hidden}:
+    # The rest of the calling cell needs `repeat`.
+    for name in shell.user_ns.keys() - {*names, *shell.user_ns_hidden, "repeat"}:
         if not name.startswith("_"):
             del shell.user_ns[name]
     own = {*initial, *ENVIRONMENT} - {*variables, "PATH", "KUBECONFIG"}

@@ -195,8 +195,13 @@ def test_a_new_kernel_keeps_the_context_that_a_given_cell_has_selected(monkeypat
     ran("x = 1")
     engine = {"DOCKER_HOST": "", "DOCKER_CONTEXT": "manager-1"}
     transcript().add("kernel", names=["kept"], variables=[], engine=engine)
-    exec(built().cells[-1]["source"])
-    assert (shell.user_ns, engine.items() <= os.environ.items()) == ({"kept": 1}, True)
+    Path("edited").write_text("after the restart")
+    transcript().snapshot()
+    Path("edited").unlink()
+    exec(built().cells[-1]["source"], shell.user_ns)
+    assert shell.user_ns.keys() & {"kept", "stale"} == {"kept"}
+    assert engine.items() <= os.environ.items()
+    assert Path("edited").read_text() == "after the restart"
 
 
 def test_a_transcript_overwrites_nothing_outside_the_sandbox():
