@@ -12,12 +12,11 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 
 from labkit.base.errors import LabkitError
-from labkit.grading.handin.packing import Work, credential_in
+from labkit.grading.handin.packing import Work, credential_in, has_lost_original
 from labkit.grading.handin.secret_values import RedactedWork, Supplied
 from labkit.grading.handin.transcript_offer import TranscriptOffer
 from labkit.grading.replay.transcript_notebook import TranscriptNotebook, only_shows
 from labkit.grading.sandbox.plan import LAB_HOME, LAB_RUN, STUDENT_HOME
-from labkit.grading.submissions.original import is_original_lost
 from labkit.grading.submissions.transcript import METADATA_KEY
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.recording.folder import read_file
@@ -94,7 +93,7 @@ class RecordedWork:
         paths = dict.fromkeys(roots, f"{STUDENT_HOME}/{name}")
         paths |= {str(lab.home): LAB_HOME, str(lab.run): LAB_RUN}
         entries = [self._redacted(entry, kept) for entry in _with_whole_inputs(self._entries)]
-        has_original = not is_original_lost(self._transcript.root)
+        has_original = not has_lost_original(self._transcript.root)
         built = TranscriptNotebook(self._exercise, entries, paths, has_original=has_original)
         seeds = [cell for cell in self._notebook.code if "parameters" in cell.tags]
         for cell, seed in zip(built.cells, seeds[:1], strict=False):

@@ -26,11 +26,6 @@ def original_exercise(folder: Path) -> Iterator[Exercise]:
             yield _without_answers(Exercise.load(folder), Path(scratch))
 
 
-def is_original_lost(directory: Path) -> bool:
-    """Return whether the exercise in a student's `directory` is recovered with their files."""
-    return (directory / "checks.py").exists() and not (directory / HANDOUT).exists()
-
-
 def _without_answers(exercise: Exercise, scratch: Path) -> Exercise:
     # Some platforms drop hidden directories, and the original with them.
     ignore = shutil.ignore_patterns("__pycache__", ".ipynb_checkpoints", ".git", ".venv")
