@@ -129,7 +129,7 @@ class ExerciseRecorder(Stage):
             with self._writing() as transcript:
                 transcript.begin()
                 if not (self._has_run or is_button):
-                    transcript.add("kernel", **self._kernel_state())
+                    transcript.add("kernel", **self._kernel_state(cell))
                     self._has_run = True
                 self._step = transcript.begin_step(
                     "cell", source=cell.source, cell_id=cell.id or "", pasted=pasted
@@ -160,11 +160,11 @@ class ExerciseRecorder(Stage):
         if was_running:
             history.open_exercise(self.exercise, self.path.parent, paths=self.lab)
 
-    def _kernel_state(self) -> dict[str, Any]:
+    def _kernel_state(self, cell: CellRun) -> dict[str, Any]:
         """Return what this kernel has before its first cell."""
         names = [name for name in self._shell.user_ns if not name.startswith("_")]
-        # A context has the same name in every lab, but DOCKER_HOST overrides it.
-        context = "" if os.getenv("DOCKER_HOST") else os.getenv("DOCKER_CONTEXT", "")
+        # A context has the same name in every lab, but the user's DOCKER_HOST overrides it.
+        context = "" if cell.selection.engine.host else cell.selection.engine.context
         engine = {"DOCKER_HOST": "", "DOCKER_CONTEXT": context} if context else {}
         return {"names": names, "variables": self.restored_variables, "engine": engine}
 

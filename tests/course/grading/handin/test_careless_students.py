@@ -8,13 +8,23 @@ from tests.support.seed import SEED
 
 SAMPLE = ("03-confinement", 23)
 """A student who never waits, and has a failed try, a pasted ID, reruns and restarts."""
-RELEASE = [pytest.param(name, SEED, marks=pytest.mark.release, id=name) for name in EXERCISES]
+IN_A_RELEASE = ("02", "07", "12")
+"""With seed 1, the last two restart the kernel after an edit, and with a Docker context."""
+OTHERS = [
+    pytest.param(
+        name,
+        SEED,
+        marks=pytest.mark.release if name[:2] in IN_A_RELEASE else pytest.mark.slow,
+        id=name,
+    )
+    for name in EXERCISES
+]
 
 
 @pytest.mark.namespaces
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize(
-    ("name", "seed"), [pytest.param(*SAMPLE, marks=pytest.mark.root, id="sample"), *RELEASE]
+    ("name", "seed"), [pytest.param(*SAMPLE, marks=pytest.mark.root, id="sample"), *OTHERS]
 )
 def test_a_careless_student_keeps_the_mark_of_check(name, seed, tmp_path, monkeypatch):
     monkeypatch.setenv("LABKIT_LESSON_LABS", "on")
