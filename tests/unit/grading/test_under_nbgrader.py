@@ -29,7 +29,7 @@ class Notebook:
 
     shell = None
     exit_code = 0
-    stage = SimpleNamespace(history=None, is_visiting=lambda _: False)
+    stage = SimpleNamespace(recorder=None, is_visiting=lambda _: False)
     pipeline = SimpleNamespace(mode=None, stage=lambda _: Notebook.stage)
 
     def __init__(self) -> None:
