@@ -96,10 +96,9 @@ def test_an_exercise_keeps_its_lab_and_names_until_it_is_started_again(course, o
     with closing(Kernel(directory)) as kernel:
         assert "ledger" in kernel.run("docker ps\ndocker volume ls", "added").text
         assert kernel.run("seed, 'password' in dir()", "added").text.strip() == "(5, False)"
-        shown = kernel.run("%check", "added")
+        shown = kernel.run("%check --add", "added")
         assert score(shown.outputs) == 10
-        assert "Hand in offers to add your commands from the terminal" in shown.text
-        assert "%docker volume create notes" in str(shown.outputs)
+        assert "%docker volume create notes" in str(shown.payloads)
         assert "lab is empty" in kernel.run("%lab again", "added").text
         assert "ledger" not in kernel.run("%docker ps -a", "added").text
 

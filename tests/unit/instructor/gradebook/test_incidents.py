@@ -19,9 +19,10 @@ from labkit.instructor.gradebook import grade_class
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.pages.marking_page import answer_groups
 from labkit.instructor.gradebook.pages.review_page import case_key
+from labkit.instructor.gradebook.record.contents import work_digest
 from labkit.instructor.gradebook.record.facts import Replay
 from labkit.instructor.gradebook.review_server import ReviewServer
-from labkit.instructor.gradebook.upgrade import earlier_work_digest
+from labkit.instructor.gradebook.upgrade import earlier_work_digests
 from labkit.lessons.checks.checks import expect
 from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills import variants
@@ -262,7 +263,7 @@ def as_stored_by_0_9_0(room, **changes):
     shutil.rmtree("grades")
     Path("grades/grader").mkdir(parents=True)
     for submission in find_submissions(Path("handed-in"), Exercise.load(room.exercise)):
-        work = earlier_work_digest(submission)
+        [work] = earlier_work_digests(submission) - {work_digest(submission)}
         stored = asdict(results[submission.student]) | {"work": work} | changes
         for key in ("judged_by", "version", "correction", "incidents", "quoted_share"):
             del stored[key]
