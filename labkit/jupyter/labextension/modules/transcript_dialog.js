@@ -12,7 +12,6 @@ function summaryOf(code) {
   return summary.length > MAX_SUMMARY ? `${summary.slice(0, MAX_SUMMARY)}…` : summary;
 }
 
-/** @param {{paragraphs: string[], cells: string[], folded: number[]}} offer */
 export async function agreesToTranscript({ Dialog, showDialog, Widget }, { paragraphs, cells, folded }) {
   const steps = cells.map((code, index) =>
     folded.includes(index) ? text("details", text("summary", summaryOf(code)), text("pre", code)) : text("pre", code),
@@ -22,7 +21,10 @@ export async function agreesToTranscript({ Dialog, showDialog, Widget }, { parag
   const { button } = await showDialog({
     title: "Hand in your transcript?",
     body: new Widget({ node: text("div.lkp-transcript", notes, list) }),
-    buttons: [Dialog.cancelButton({ label: "Only the notebook" }), Dialog.okButton({ label: "Hand in with transcript" })],
+    buttons: [
+      Dialog.cancelButton({ label: "Only the notebook" }),
+      Dialog.okButton({ label: "Hand in with transcript" }),
+    ],
     // It opens minutes after the click, when a key may be meant for something else.
     defaultButton: 0,
   });

@@ -86,7 +86,7 @@ LINES = {
     "gradebook feedback --output feedback.zip absent": None,
     "gradebook gradescope --output results.json absent": None,
     "gradebook report --anonymous --output report.html absent": None,
-    "handin --exercise absent --json absent.ipynb": None,
+    "handin --exercise absent --json --transcript no absent.ipynb": None,
     "rehearse --exercise absent --json --seed 1 absent.ipynb": None,
     "report --output report.txt": 0,
     "repair --force=false": 1,  # nobody confirms
