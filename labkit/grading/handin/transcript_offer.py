@@ -27,7 +27,7 @@ class TranscriptOffer:
     reason: str = ""
     warnings: list[str] = field(default_factory=list)
     needs_consent: bool = True
-    """False if it has nothing new: the student has agreed to it all, or hands it in anyway."""
+    """False if the student has agreed before, and it has no new command, cell or file."""
 
     @property
     def paragraphs(self) -> list[str]:

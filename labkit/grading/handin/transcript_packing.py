@@ -140,9 +140,9 @@ class RecordedWork:
 
     @property
     def needs_consent(self) -> bool:
-        """Whether it `has_more` since the student last agreed."""
-        agreed = max((entry["count"] for entry in self._of_kind("agreed")), default=0)
-        return self._has_more(self._entries[agreed:])
+        """Whether the student has never agreed, or it `has_more` since they last did."""
+        counts = [entry["count"] for entry in self._of_kind("agreed")]
+        return not counts or self._has_more(self._entries[max(counts) :])
 
     def _has_more(self, entries: list[Entry]) -> bool:
         sources = {cell.normal for cell in (*self._notebook.code, *self._exercise.notebook.code)}

@@ -106,12 +106,16 @@ def test_without_consent_the_transcript_is_not_packed(desk, ran, run, options): 
     assert Receipt.parse(contents(desk)[RECEIPT_FILE]).replayed == "notebook"
 
 
-def test_the_notebooks_own_cells_in_another_order_need_no_consent(desk, ran, run):  # noqa: F811
+def test_the_notebooks_own_cells_in_another_order_need_consent_once(desk, ran, run):  # noqa: F811
     reset = 'record("sum", 0)'
     (desk / NOTEBOOK).write_text(json.dumps(tiny.notebook(tiny.SUM, reset)))
     ran(reset)
     ran(tiny.SUM)
-    assert run().out.startswith(f"{ZIP} gets 2 of 4\n")
+    assert "--transcript yes" in run().out
+    assert TRANSCRIPT_FILE not in contents(desk)
+    assert run("--transcript", "ask", reply="y\n").out.startswith(f"{ZIP} gets 2 of 4\n")
+    ran(tiny.SUM)
+    assert "[y/N]" not in run("--transcript", "ask").err
     assert TRANSCRIPT_FILE in contents(desk)
 
 
