@@ -81,9 +81,14 @@ PARTS_ADDED_IN_0_11 = ("26.5", "26.6")
 ANSWER_EVERY_GAP = """
 import json, os, pathlib, sys
 sys.path[0] = os.getcwd()
-from labkit.notebook.course.chapter_checks import load_lesson
-from labkit.notebook.course.learner_copy import copy_course
-from labkit.notebook.common.answers import record
+if os.path.isdir("labkit/lessons"):  # since 0.11.0
+    from labkit.lessons.copy.learner_copy import copy_course
+    from labkit.lessons.tutor.chapter_checks import load_lesson
+    from labkit.records.course.answers import record
+else:
+    from labkit.notebook.common.answers import record
+    from labkit.notebook.course.chapter_checks import load_lesson
+    from labkit.notebook.course.learner_copy import copy_course
 
 os.chdir(copy_course(pathlib.Path(sys.argv[1])).folder / "notebooks")
 chapters = {}
@@ -233,7 +238,7 @@ def test_own_answers_stay_in_their_gaps_or_become_notes(commit, tmp_path, monkey
             for part in lesson.required_parts:
                 number = f"{lesson.number}.{part.number}"
                 is_new = number in PARTS_ADDED_IN_0_9 and commit not in since("0.9.0")
-                is_new |= number in PARTS_ADDED_IN_0_11
+                is_new |= number in PARTS_ADDED_IN_0_11 and commit not in since("0.11.0")
                 assert progress.finished(lesson, part, step_ids) != is_new, part.title
         for step_id, answer in answers.items():
             [cell] = [cell for cell in cells if answer in source_of(cell)]

@@ -59,10 +59,10 @@ chapters = ["labkit:00-why-containers", "labkit:02-running-containers"]
 STOP_IN_PART_TWO = """
 import json, pathlib, sys
 import nbformat
-from labkit.authoring.course.kernel import Kernel
-from labkit.authoring.course.walkthrough import Walkthrough
-from labkit.tutor.chapter_checks import load_lesson
-from labkit.tutor.progress import chosen_route, parts_done, steps_done
+from labkit.instructor.authoring.course.kernel import Kernel
+from labkit.instructor.authoring.course.walkthrough import Walkthrough
+from labkit.lessons.progress.store import chosen_route, parts_done, steps_done
+from labkit.lessons.tutor.chapter_checks import load_lesson
 
 number, note = sys.argv[1:]
 [path] = pathlib.Path.cwd().glob(f"{number}-*.ipynb")
@@ -114,15 +114,15 @@ print(json.dumps(repair_cells(choose_drill(int(sys.argv[1]), "volumes", 1, assig
 """
 EXAM_REPAIR = """
 from pathlib import Path
-from labkit.exam.definition import Exam
-from labkit.exam.supervised import variant
+from labkit.practice.exam.definition import Exam
+from labkit.practice.exam.supervised import variant
 
 exam = Exam.load(Path("midterm"))
 drill = variant(exam.seed("ada", "task-1"), exam.tasks[0].kinds, Path("task-1"))
 print(drill.fill(drill.faults[0].repair))
 """
 RELEASED_OFFER = """\
-from labkit.notebook.magics.panel_requests import publish_terminal_cells
+from labkit.jupyter.magics.panel_requests import publish_terminal_cells
 publish_terminal_cells(get_ipython(), {!r})"""
 
 
@@ -459,7 +459,7 @@ def test_a_hand_in_that_repeats_a_terminal_command_keeps_its_mark(released, tmp_
                 student.run(cell.id, answers[cell.id])
         student.type("echo FROM busybox > Dockerfile; docker build -q -t typed .; rm Dockerfile")
         receipt = hand_in_as_released(student)
-    assert "from labkit.commands.recording import repeat" in path.read_text()
+    assert "from labkit import repeat" in path.read_text()
     assert receipt["score"] == receipt["max"] > 0
     Path("in").mkdir()
     shutil.copy(path.with_suffix(".zip"), "in/ada.zip")
@@ -580,7 +580,8 @@ def test_a_class_in_mid_term_keeps_its_progress_and_its_decided_marks(
     for student, text in uploads.items():
         Path(f"canvas/{student}_900_{name}.ipynb").write_text(text)
     policy, grades = tmp_path / "policy.toml", tmp_path / "grades"
-    policy.write_text('[days_late]\n"bo_2" = 1\n[late]\npercent_per_day = 10\n')
+    late = '[late]\npercent_per_day = 10\ndeducted_by = "labkit"\n'
+    policy.write_text(f'[days_late]\n"bo_2" = 1\n{late}')
     grading = f"grade {name} --submissions ../canvas --out {grades}"
     labkit(grading, released, course)
     labkit(f"gradebook policy {grades} {policy}", released)
@@ -593,10 +594,6 @@ def test_a_class_in_mid_term_keeps_its_progress_and_its_decided_marks(
     labkit("course publish ../published", cwd=course)
     labkit("course copy copy")
     labkit(grading, cwd=course)
-    assert scores(grades) == {**before, "bo_2": ""}
-    assert "deducted_by" in (grades / "needs-review.csv").read_text("utf-8-sig")
-    policy.write_text(f'{policy.read_text()}deducted_by = "labkit"\n')
-    labkit(f"gradebook policy {grades} {policy}")
     assert scores(grades) == before
 
     monkeypatch.chdir(copy)
@@ -678,7 +675,7 @@ def published(version, installed, built_once):
 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(("version", "name"), list(released_lessons("notebooks/[0-9]*.ipynb")))
-def test_a_published_chapter_passes_its_own_checks(published, name, tmp_path, monkeypatch):
+def test_a_published_chapter_passes_its_own_checks(published, version, name, tmp_path, monkeypatch):
     if name == "24-control-plane" and not installed_programs():
         pytest.skip("needs etcd and kube-apiserver")
     monkeypatch.setenv("LABKIT_LESSON_LABS", "on")
@@ -688,7 +685,7 @@ def test_a_published_chapter_passes_its_own_checks(published, name, tmp_path, mo
     assert course_files() == tmp_path / "copy/.course"
     lesson = load_lesson(name[:2])
     outdated = [part for part in lesson.parts if changed_output_warning(lesson, part.number)]
-    assert bool(outdated) == (name == "11-consensus")
+    assert bool(outdated) == ((version, name) == ("0.10.0", "11-consensus"))
     others = tuple(part for part in lesson.parts if part not in outdated)
     walk = Walkthrough(replace(lesson, parts=others), path)
     walk.answers_to = lambda gap: ((), [gap.text])

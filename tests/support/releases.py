@@ -16,6 +16,7 @@ RELEASES = {
     "0.8.0": "faf89b9e",
     "0.9.0": "ea3029ca",
     "0.10.0": "c52f745f",
+    "0.11.0": "e30b3214",
 }
 EVERY_RELEASE = {"first": "21134b6", **RELEASES}
 """Also the one that had no clusters yet, whose version was 0.1.0 too."""
