@@ -150,12 +150,16 @@ class Recorder:
         write_record(root, record)
 
     def _timed_groups(self, file: str, old: Entry) -> list[Group]:
-        """If only some tests of a group have run, the others are taken to last as long."""
+        """If only some tests of a group have run, its time can only grow.
+
+        They say nothing about the others: one test may run a lesson, and eight only read it.
+        """
         old_seconds = {(group.tier, group.lesson): group.seconds for group in old.groups}
         groups = []
         for (tier, lesson), count in Counter(self.groups[file]).items():
             seconds = old_seconds.get((tier, lesson))
             if ran := self.tests[file, tier, lesson]:
-                seconds = round(self.seconds[file, tier, lesson] * count / ran, 1)
+                measured = round(self.seconds[file, tier, lesson], 1)
+                seconds = measured if ran == count else max(measured, seconds or 0)
             groups.append(Group(tier, lesson, count, seconds))
         return groups
