@@ -25,7 +25,8 @@ from tests.support.kustomize import need_kustomize
 from tests.support.online.control import is_behind_mock
 
 ROOT = Path(__file__).resolve().parents[2]
-CI_LESSONS = ("05", "12", "16")
+CI_LESSONS = ("05", "12")
+"""`.ci/run` itself runs a chapter on Kubernetes."""
 """The chapters and exercises that run before a change lands."""
 
 

@@ -28,7 +28,8 @@ from labkit.records.course.course_directory import course_files
 from labkit.records.course.files import chapter_document
 from labkit.records.course.markup import source_of
 from tests.support.learners.writes import restore_all
-from tests.support.releases import RELEASES, since
+from tests.support.release_sample import release_if
+from tests.support.releases import LAST_RELEASE, RELEASES, since
 
 from .conftest import ROOT, clients, over_unix_sockets
 
@@ -153,7 +154,12 @@ print("null")
 """
 
 
-@pytest.fixture(params=[RELEASES[version] for version in ("0.1.0", "0.2.0", "0.3.0")])
+@pytest.fixture(
+    params=[
+        pytest.param(RELEASES[version], marks=release_if(version != "0.1.0"))
+        for version in ("0.1.0", "0.2.0", "0.3.0")
+    ]
+)
 def finished(request, tmp_path):
     """The IDs of each chapter's questions and parts, after a release finished `course`."""
     return run_release(request.param, FINISH_COURSE, tmp_path)
@@ -221,7 +227,10 @@ def test_an_update_keeps_every_answer_output_prediction_and_tick(finished, tmp_p
     assert copy_course(folder).kept == {}
 
 
-@pytest.mark.parametrize("commit", since("0.4.0"))
+@pytest.mark.parametrize(
+    "commit",
+    [pytest.param(commit, marks=release_if(commit != LAST_RELEASE)) for commit in since("0.4.0")],
+)
 def test_own_answers_stay_in_their_gaps_or_become_notes(commit, tmp_path, monkeypatch):
     chapters = run_release(commit, ANSWER_EVERY_GAP, tmp_path)
     assert len(chapters) == (26 if commit == RELEASES["0.4.0"] else 29)

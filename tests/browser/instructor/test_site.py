@@ -21,6 +21,8 @@ from playwright.sync_api import expect
 
 from tests.support.browser.audit import audit
 
+pytestmark = pytest.mark.release
+
 COURSE = 'id = "cs"\ntitle = "CS"\n[[weeks]]\nchapters = ["30-first"]\n'
 CELLS = """\
 %%why

@@ -28,7 +28,7 @@ RESULT_IS_IN_SIGHT = f"""id => {{
   return isInSight(verdict.top) && (!fits || isInSight(output.top));
 }}"""
 READ_TO_THE_END = sorted(set(WORKSHOP) - {"00.2"})
-IN_CI = ("11.4", "04.2", "01.3")
+TIERS = {"04.2": pytest.mark.long, "01.3": pytest.mark.release, "11.4": pytest.mark.release}
 
 
 class Reader(Learner):
@@ -132,10 +132,7 @@ def learner(browser):
 
 @pytest.mark.parametrize(
     "place",
-    [
-        pytest.param(place, marks=pytest.mark.long if place in IN_CI else pytest.mark.slow)
-        for place in WORKSHOP
-    ],
+    [pytest.param(place, marks=TIERS.get(place, pytest.mark.slow)) for place in WORKSHOP],
 )
 def test_no_move_loses_the_keyboard_the_card_or_the_view(learner, place):
     assert Explorer(learner, place, SEED).walk() == {}

@@ -8,9 +8,15 @@ from tests.support.seed import SEED
 pytestmark = pytest.mark.namespaces
 
 
-@pytest.mark.long
-def test_one_click_leads_on_from_any_move():
-    assert not explore_seeds(["04.2", "15.2", "16.1"], range(SEED, SEED + 3), lambda text: None)
+@pytest.mark.parametrize(
+    "place",
+    [
+        pytest.param("04.2", marks=pytest.mark.long),
+        *(pytest.param(place, marks=pytest.mark.release) for place in ("15.2", "16.1")),
+    ],
+)
+def test_one_click_leads_on_from_any_move(place):
+    assert not explore_seeds([place], range(SEED, SEED + 3), lambda text: None)
 
 
 @pytest.mark.slow
