@@ -43,6 +43,12 @@ class ReasonKind(StrEnum):
     """labkit cannot tell whether the work is late, or what that costs."""
     UPLOADS = auto()
     """Another of the student's uploads may be the one that should count."""
+    UNSEEN = auto()
+    """The platform lists a submission that no download has had."""
+    REMOVED = auto()
+    """The platform lists no submission, although a download had one."""
+    BLANK = auto()
+    """The notebook is as it was handed out."""
     DRAFT = auto()
     ROSTER = auto()
     DECISION = auto()

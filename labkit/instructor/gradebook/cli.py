@@ -3,41 +3,38 @@
 from __future__ import annotations
 
 import importlib.util
-import json
 import os
-import unicodedata
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from dataclasses import replace
-from difflib import get_close_matches
+from dataclasses import fields, replace
 from pathlib import Path
 
-from labkit.base.errors import CommandError, Conflict, InvalidParameter, NotFound
-from labkit.base.files.text_files import decode
-from labkit.base.files.written_files import WrittenFiles, content_hash
+from labkit.base.errors import CommandError, InvalidParameter
+from labkit.base.files.written_files import content_hash
 from labkit.base.output.sanitize import for_terminal
 from labkit.client.selection import Selection
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.output_file import write_output
 from labkit.commands.subcommand_dispatch import run_subcommand
-from labkit.instructor.gradebook.exports.feedback import feedback_zip
-from labkit.instructor.gradebook.exports.grade_sheet import fill_sheet
-from labkit.instructor.gradebook.exports.gradescope import gradescope_results
+from labkit.instructor.gradebook.exports.stale import exported_files
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
-from labkit.instructor.gradebook.intake import worksheet_facts
 from labkit.instructor.gradebook.lms.roster import read_roster
-from labkit.instructor.gradebook.marks.decisions import clear, decide, parse_mark
 from labkit.instructor.gradebook.marks.grade import Grade, describe_adjustments
-from labkit.instructor.gradebook.marks.marking import Marks
+from labkit.instructor.gradebook.marks.history import history as events_of
+from labkit.instructor.gradebook.operations import cases, late_work, outcome, returning
+from labkit.instructor.gradebook.operations.names import find_student
+from labkit.instructor.gradebook.operations.outcome import Outcome
+from labkit.instructor.gradebook.operations.returning import Export
 from labkit.instructor.gradebook.pages.class_report import render_class_report
-from labkit.instructor.gradebook.policy import parse_policy, policy_names
+from labkit.instructor.gradebook.policy import LateRule
 from labkit.instructor.gradebook.publication import Publisher
-from labkit.instructor.gradebook.record.facts import Action, Fact, Rules
+from labkit.instructor.gradebook.run_summary import describe_changes
 from labkit.instructor.gradebook.tables import csv_text
 from labkit.instructor.gradebook.term import GradedExercise, term_table
 from labkit.lessons.checks.report import format_points
 
+_DRY_RUN = "--dry-run | Only show whose marks would change"
 TABLE = Tree(
     program="labkit gradebook",
     description="Review grades and return them. GRADES is the --out directory of labkit grade",
@@ -53,11 +50,50 @@ TABLE = Tree(
         ),
         Command(
             "policy",
-            "GRADES FILE",
-            "Apply the late penalties, extensions and bonus points of a TOML file\n\nIt replaces "
-            "the earlier policy, and holds for every later run of labkit grade.",
+            "[OPTIONS] GRADES [FILE]",
+            "Set what late work costs, or apply a TOML file of rules\n\nThe options change the "
+            "late rule, and FILE replaces the last file. Both hold for every later run of\n"
+            "labkit grade.",
             "cli:policy",
+            operands=(1, 2),
+            flags=f"""
+--deducted-by string     | Who deducts where Moodle or Canvas can: labkit or platform
+{_DRY_RUN}
+--grace-minutes string   | The delay that costs nothing
+--max-percent string     | The most that lateness costs
+--percent-of string      | What the percentage is of: maximum or earned
+--percent-per-day string | What each day costs that has begun
+--zero-after-days string | The days after which late work gets 0
+""",
+        ),
+        Command(
+            "adjust",
+            "[OPTIONS] GRADES STUDENT",
+            "Give a student or group an extension, a waiver or a bonus, or choose their upload",
+            "cli:adjust",
             operands=(2, 2),
+            flags=f"""
+--bonus string     | The points to add
+--days-late string | How late the work is, in place of what the platform says
+{_DRY_RUN}
+--extension string | The days by which their deadline is later
+--upload int       | The number of the upload that counts, as labkit gradebook show lists it
+--waive            | Deduct nothing for their lateness
+""",
+        ),
+        Command(
+            "show",
+            "GRADES [STUDENT]",
+            "List the open cases, or show a student's mark, uploads and history",
+            "cli:show",
+            operands=(1, 2),
+        ),
+        Command(
+            "undo",
+            "GRADES NUMBER [NUMBER...]",
+            "Take decisions back, by their numbers in labkit gradebook show",
+            "cli:undo",
+            operands=(2, None),
         ),
         Command(
             "mark",
@@ -116,7 +152,6 @@ TABLE = Tree(
     ),
     groups=(),
 )
-_MAX_NAMES = 12
 
 
 def main(argv: Sequence[str], selection: Selection) -> int:
@@ -143,118 +178,143 @@ def review(call: Call) -> None:
 
 def policy(call: Call) -> None:
     """Run `labkit gradebook policy`."""
-    directory, path = GradeDirectory.existing(Path(call.args[0])), Path(call.args[1])
-    data, owners = path.read_bytes(), defaultdict(set)
-    for row in directory.grades():
-        for name in policy_names(row.student, row.listed_as, row.origin, row.submitted_as):
-            owners[name].add(name if name == row.submitted_as else row.student)
-    parse_policy(data, path.name).require_students(owners, path.name)
-    directory.add(Rules(decode(data, path.name)))
-    grades = Publisher(directory).publish().grades
+    directory, preview = GradeDirectory.existing(Path(call.args[0])), call.flags["dry-run"]
+    settings = {
+        setting.name: call.flags[flag] if isinstance(setting.default, str) else _number(call, flag)
+        for setting in fields(LateRule)
+        if call.flags.given(flag := setting.name.replace("_", "-"))
+    }
+    if bool(settings) == bool(call.args[1:]):
+        raise InvalidParameter(
+            "give either a policy file or options", hint="for example --percent-per-day 10"
+        )
+    if settings:
+        rule = replace(directory.record.policy.late or LateRule(), **settings)
+        result = late_work.set_late_rule(directory, rule, preview=preview)
+    else:
+        path = Path(call.args[1])
+        data = path.read_bytes()
+        result = late_work.apply_policy_file(directory, data, path.name, preview=preview)
+    _conclude(call, directory, result, preview=preview)
+    if preview:
+        return
+    grades = directory.grades()
     for row in grades:
         if row.score is not None and row.adjustments:
             _print(call, f"{row.student}: {format_points(row.score)} ({describe_adjustments(row)})")
     _print(call, f"{sum(bool(row.adjustments) for row in grades)} marks adjusted")
-    _print_undecided(call, grades)
-    listed = [row.student for row in grades if row.review and not row.is_undecided]
-    _print_names(call, "still to review", listed)
+    _print_open(call, grades)
+
+
+def adjust(call: Call) -> None:
+    """Run `labkit gradebook adjust`."""
+    directory, name = GradeDirectory.existing(Path(call.args[0])), call.args[1]
+    flags, preview = ("extension", "days-late", "bonus", "waive", "upload"), call.flags["dry-run"]
+    given = [flag for flag in flags if call.flags.given(flag)]
+    if len(given) != 1:
+        raise InvalidParameter(f"give exactly one of --{', --'.join(flags)}")
+    if given == ["upload"]:
+        case = cases.case_of(_one_student(directory, name))
+        works = dict(enumerate((upload.work for upload in cases.uploads(directory, case)), 1))
+        work = works.get(call.flags["upload"], "")
+        result = cases.choose_upload(directory, case.key, work, preview=preview)
+    elif given == ["waive"]:
+        value = float(call.flags["waive"])
+        result = late_work.set_term(directory, name, "waiver", value, preview=preview)
+    else:
+        term, value = given[0].replace("-", "_"), _number(call, given[0])
+        result = late_work.set_term(directory, name, term, value, preview=preview)
+    _conclude(call, directory, result, preview=preview)
+    if not preview:
+        _print_marks(call, directory, name)
+
+
+def show(call: Call) -> None:
+    """Run `labkit gradebook show`."""
+    directory = GradeDirectory.existing(Path(call.args[0]))
+    if not call.args[1:]:
+        listed = cases.open_cases(directory)
+        _print_lines(call, (f"{case.title}, {case.student}: {case.reason}" for case in listed))
+        _print(call, f"{len(listed)} to review")
+        return
+    case = cases.case_of(_one_student(directory, call.args[1]))
+    _print_marks(call, directory, case.student)
+    _print_lines(call, filter(None, (case.reason, *case.other_reasons)))
+    for number, upload in enumerate(cases.uploads(directory, case), 1):
+        details = filter(None, (upload.label, upload.time, upload.is_counted and "counts"))
+        _print(call, f"--upload {number}: {upload.mark or 'not graded'} ({', '.join(details)})")
+    for event in events_of(case.row, directory.record):
+        number = f" [undo {event.reversible}]" if event.reversible else ""
+        _print(call, f"{event.at}  {event.text}{' [undone]' if event.is_reversed else number}")
+
+
+def undo(call: Call) -> None:
+    """Run `labkit gradebook undo`."""
+    path, *numbers = call.args
+    if not all(number.isdecimal() for number in numbers):
+        raise InvalidParameter(
+            f"cannot undo {' '.join(numbers)!r}",
+            hint="give the numbers that labkit gradebook show GRADES STUDENT lists",
+        )
+    directory = GradeDirectory.existing(Path(path))
+    _conclude(call, directory, outcome.undo(directory, map(int, numbers)))
 
 
 def mark(call: Call) -> None:
     """Run `labkit gradebook mark`."""
     path, name, *points = call.args
-    if call.flags["clear"] and (points or call.flags.given("comment")):
+    comment = call.flags["comment"] if call.flags.given("comment") else None
+    if call.flags["clear"] and (points or comment is not None):
         raise InvalidParameter("--clear takes neither points nor a comment")
     directory = GradeDirectory.existing(Path(path))
-
-    def decision() -> Sequence[Fact]:
-        student, rows = _find(directory.grades(), name)
-        if call.flags["clear"]:
-            label = rows[0].listed_as if rows[0].student == student else student
-            return clear(directory.record, sorted({student, label}))
-        value = parse_mark(points[0], rows[0]) if points else None
-        comment = call.flags["comment"] if call.flags.given("comment") else None
-        return [decide(student, rows, Action.POINTS if points else Action.KEEP, value, comment)]
-
-    directory.amend(decision)
-    publication = Publisher(directory).publish()
-    for row in _find(publication.grades, name)[1]:
-        score = "no mark" if row.score is None else format_points(row.score)
-        status = "undecided" if row.is_undecided else row.status
-        _print(call, f"{row.student}: {score} of {format_points(row.max)} ({status})")
-        if row.written:
-            written = format_points(row.written_score)
-            _print(call, f"  of these, {written} for written answers ({row.unmarked} not marked)")
-    _print(call, f"{sum(bool(row.review) for row in publication.grades)} left to review")
-    edited = sorted(publication.edited)
-    _print_names(call, "edited by hand, so the new version is beside it", edited)
+    if call.flags["clear"]:
+        result = cases.clear_mark(directory, name)
+    else:
+        result = cases.set_mark(directory, name, points[0] if points else None, comment)
+    _conclude(call, directory, result)
+    _print_marks(call, directory, name)
+    _print(call, f"{len(cases.open_cases(directory))} left to review")
 
 
 def fill(call: Call) -> None:
     """Run `labkit gradebook fill`."""
-    directory, sheet = GradeDirectory.existing(Path(call.args[0])), Path(call.args[1])
-    exercise = _finished(directory)
-    roster = read_roster(sheet)
-    with directory.reading() as state:
-        statuses = worksheet_facts(roster, state.newest, directory.record)
-    # A sheet that is refused must not change who is late.
-    grades = Marks(directory.record.with_facts(statuses)).grades() if statuses else exercise.grades
-    filled = fill_sheet(
-        roster,
-        grades,
+    directory = GradeDirectory.existing(Path(call.args[0]))
+    result, export = returning.take_and_fill(
+        directory,
+        read_roster(Path(call.args[1])),
         column=call.flags["column"],
-        titles=(exercise.title, exercise.grades[0].exercise),
         zero_missing=call.flags["zero-missing"],
         replace=call.flags["replace"],
     )
-    directory.add(*statuses)
-    Publisher(directory).catch_up()
-    if grades != exercise.grades:
-        _print(call, f"took who is late or has a draft from {sheet.name}")
-    output = _write(call, directory.path / f"{sheet.stem}.filled.csv", filled.data)
-    for student, old, new in filled.changes:
+    _print_lines(call, (*describe_changes(result.changes), *result.notes))
+    output = _write_export(call, directory, export)
+    for student, old, new in export.cells:
         _print(call, f"{student}: {f'{old} replaced by ' if old else ''}{new}")
-    _print(call, f"{output}: {filled.filled} marks entered in the column {filled.column}")
-    for reason, students in filled.unchanged.items():
+    _print(call, f"{output}: {export.count} marks entered in the column {export.column}")
+    for reason, students in export.left_out.items():
         _print_names(call, f"unchanged, {reason}", students)
-    _print_names(call, "without a row of their own in the sheet", filled.unplaced)
+    grades = directory.grades()
     late = [f"{row.student} ({row.origin.late})" for row in grades if row.origin.late]
     _print_names(call, "late", late)
     above = [row.student for row in grades if (row.final_score or 0) > row.max]
     _print_names(call, "above the maximum, which is entered instead", above)
-    _print_undecided(call, grades)
-    listed = [row.student for row in grades if row.review and not row.is_undecided]
-    _print_names(call, "still to review", listed)
+    _print_open(call, grades)
 
 
 def feedback(call: Call) -> None:
     """Run `labkit gradebook feedback`."""
     directory = GradeDirectory.existing(Path(call.args[0]))
-    exercise = _finished(directory)
-    data, count, unreachable = feedback_zip(exercise.grades, exercise.title)
-    _print(call, f"{_write(call, directory.path / 'feedback.zip', data)}: {count} reports")
-    _print_names(
-        call, "left out, because the platform cannot send them a file of their own", unreachable
-    )
-    unmarked = [row.student for row in exercise.grades if row.unmarked]
-    _print_names(call, "left out, with a written answer that is not marked yet", unmarked)
-    undecided = [row.student for row in exercise.grades if row.is_undecided]
-    _print_names(call, "left out, with a mark that you have not decided yet", undecided)
+    export = returning.feedback(directory)
+    _print(call, f"{_write_export(call, directory, export)}: {export.count} reports")
+    for reason, students in export.left_out.items():
+        _print_names(call, f"left out, {reason}", students)
 
 
 def gradescope(call: Call) -> None:
     """Run `labkit gradebook gradescope`."""
     directory = GradeDirectory.existing(Path(call.args[0]))
-    rows = list(_finished(directory).grades)
-    if call.args[1:]:
-        rows = _find(rows, call.args[1])[1]
-    elif len(rows) > 1:
-        raise InvalidParameter(
-            f"results.json is for one student, and {directory.path} has {len(rows)}",
-            hint="name the student after the directory",
-        )
-    document = json.dumps(gradescope_results(rows[0]), indent=1)
-    _print(call, str(_write(call, directory.path / "results.json", document)))
+    export = returning.gradescope(directory, *call.args[1:])
+    _print(call, str(_write_export(call, directory, export)))
 
 
 def report(call: Call) -> None:
@@ -267,7 +327,9 @@ def report(call: Call) -> None:
     exercises: dict[str, GradedExercise] = {}
     for path in call.args:
         directory = GradeDirectory.existing(Path(path))
-        exercise = replace(_finished(directory), progress=directory.progress())
+        grades = returning.finished_grades(directory)
+        Publisher(directory).catch_up()
+        exercise = GradedExercise(directory.title, grades, directory.progress())
         if exercises.setdefault(name := exercise.grades[0].exercise, exercise) is not exercise:
             raise InvalidParameter(
                 f"{path} would count {name} a second time", hint="give each exercise once"
@@ -285,39 +347,48 @@ def report(call: Call) -> None:
     _print(call, f"{output}\n{table}")
 
 
-def _finished(directory: GradeDirectory) -> GradedExercise:
-    """Return a directory's grades. Raises Conflict if a run has not reached every submission."""
-    with directory.reading() as state:
-        grades, pending = directory.grades(), state.pending
-    if pending or not grades:
-        raise Conflict(
-            f"the grading of {directory.path} has not finished",
-            hint="repeat the labkit grade command: it continues where it stopped",
-        )
+def _number(call: Call, flag: str) -> float:
+    try:
+        return float(call.flags[flag].replace(",", "."))
+    except ValueError:
+        raise InvalidParameter(
+            f"--{flag} cannot be {call.flags[flag]!r}", hint="give a number from 0"
+        ) from None
+
+
+def _one_student(directory: GradeDirectory, name: str) -> Grade:
+    rows = find_student(directory.grades(), name)[1]
+    if len(rows) > 1:
+        members = ", ".join(row.student for row in rows)
+        raise InvalidParameter(f"{name!r} is a group", hint=f"choose: {members}")
+    return rows[0]
+
+
+def _conclude(
+    call: Call, directory: GradeDirectory, result: Outcome, *, preview: bool = False
+) -> None:
+    """Announce what an operation has changed, and bring the directory's files up to date."""
+    if preview:
+        _print_lines(call, map(str, result.changes))
+        _print(call, f"{len(result.changes)} marks would change; nothing was recorded")
+        return
+    _print_lines(call, (*describe_changes(result.changes), *result.notes))
+    try:
+        edited = Publisher(directory).publish().edited
+    except OSError as error:
+        raise CommandError(
+            f"the change is recorded, but the tables in {directory.path} could not be written: "
+            f"{(error.strerror or '').lower()}; the next change or export writes them"
+        ) from None
+    _print_names(call, "edited by hand, so the new version is beside it", sorted(edited))
+
+
+def _write_export(call: Call, directory: GradeDirectory, export: Export) -> Path:
     Publisher(directory).catch_up()
-    return GradedExercise(directory.title, grades)
-
-
-def _find(grades: Sequence[Grade], name: str) -> tuple[str, list[Grade]]:
-    """Return the student or group that `name` identifies, and its rows. Raises LabkitError."""
-    typed = name.encode(errors="surrogateescape").decode(errors="replace")  # in an ASCII locale
-    name = unicodedata.normalize("NFC", typed)
-    if rows := [row for row in grades if name and name in (row.student, row.submitted_as)]:
-        return name, rows
-    rows = [
-        row
-        for row in grades
-        if name and name in (row.origin.name, row.origin.email, row.origin.login, row.origin.id)
-    ]
-    if len(rows) == 1:
-        return rows[0].student, rows
-    if rows:
-        students = ", ".join(row.student for row in rows[:_MAX_NAMES])
-        raise InvalidParameter(f"{name!r} fits {len(rows)} students", hint=f"choose: {students}")
-    close = ", ".join(get_close_matches(name, [row.student for row in grades], cutoff=0.5))
-    raise NotFound(
-        f"no student {name!r}", hint=f"did you mean: {close}" if close else "see grades.csv"
-    )
+    path = _write(call, directory.path / export.name, export.data)
+    is_among_grades = path.absolute().parent.resolve() == directory.path.resolve()
+    returning.record_export(directory, export, file=path.name if is_among_grades else "")
+    return path
 
 
 def _write(call: Call, default: Path, content: str | bytes) -> Path:
@@ -336,7 +407,7 @@ def _write_default(call: Call, path: Path, content: str | bytes) -> None:
     """
     data = content.encode(errors="replace") if isinstance(content, str) else content
     try:
-        files = WrittenFiles(path.parent, ledger=path.with_name(".labkit-written.log"))
+        files = exported_files(path.parent)
         files.record(path.name, content_hash(data))
         if earlier := files.set_aside(path.name):
             _print(
@@ -361,11 +432,28 @@ def _print_names(call: Call, label: str, names: Sequence[str]) -> None:
         _print(call, f"{len(names)} {label}: {', '.join(names)}")
 
 
-def _print_undecided(call: Call, grades: Sequence[Grade]) -> None:
-    """Name the students whose marks are undecided, by their first reason."""
+def _print_lines(call: Call, lines: Iterable[str]) -> None:
+    for line in lines:
+        _print(call, line)
+
+
+def _print_marks(call: Call, directory: GradeDirectory, name: str) -> None:
+    for row in find_student(directory.grades(), name)[1]:
+        score = "no mark" if row.score is None else format_points(row.score)
+        status = "undecided" if row.is_undecided else row.status
+        _print(call, f"{row.student}: {score} of {format_points(row.max)} ({status})")
+        if row.written:
+            written = format_points(row.written_score)
+            _print(call, f"  of these, {written} for written answers ({row.unmarked} not marked)")
+
+
+def _print_open(call: Call, grades: Sequence[Grade]) -> None:
+    """Name the students whose marks are undecided, by their first reason, and the other cases."""
     students = defaultdict(list)
     for row in grades:
         if row.is_undecided:
             students[row.doubts[0]].append(row.student)
     for reason, names in students.items():
         _print(call, f"undecided, {', '.join(names)}: {reason}")
+    listed = [row.student for row in grades if row.review and not row.is_undecided]
+    _print_names(call, "still to review", listed)

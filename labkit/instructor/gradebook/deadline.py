@@ -13,6 +13,9 @@ from labkit.instructor.gradebook.grade_options import parse_due
 from labkit.instructor.gradebook.record.facts import Deadline
 from labkit.records.course.schedule import exercise_dates
 
+_TELLING_LATENESS = ("moodle", "canvas", "ilias")
+"""The platforms that apply a deadline themselves, and mark late work."""
+
 
 def deadline_at(due: str, timezone: str, *, is_from_course: bool) -> Deadline:
     """Return the deadline at an ISO time in a course's zone. "" is this machine's."""
@@ -45,7 +48,11 @@ def find_deadline(
 
 def _report_undated(submissions: Sequence[Submission], deadline: str) -> None:
     """Name the submissions on which a deadline has no effect."""
-    undated = [s.student for s in submissions if not s.is_missing and not s.origin.submitted]
+    undated = [
+        s.student
+        for s in submissions
+        if not (s.is_missing or s.origin.submitted or s.origin.platform in _TELLING_LATENESS)
+    ]
     if undated:
         print(
             f"{deadline} does not apply to {len(undated)} of {len(submissions)} submissions, such "

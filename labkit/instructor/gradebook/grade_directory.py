@@ -81,6 +81,20 @@ class GradeDirectory:
         with self.reading():
             return self._marks.grades()
 
+    def grades_with(self, facts: Sequence[Fact]) -> list[Grade]:
+        """Return the grades as they would be with these facts."""
+        with self.reading():
+            return self._marks.with_facts(facts).grades()
+
+    def change(
+        self, make: Callable[[], Sequence[Fact]]
+    ) -> tuple[list[Grade], list[Fact], list[Grade]]:
+        """Like `amend`. Return the grades before, the recorded facts, and the grades after."""
+        with self._threads, locked(self._file.path):
+            before, count = self.grades(), len(self.record.facts)
+            self._file.append(make())
+            return before, self.record.facts[count:], self.grades()
+
     def add(self, *facts: Fact) -> None:
         self.amend(lambda: facts)
 

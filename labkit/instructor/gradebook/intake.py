@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.discovery import Download
 from labkit.instructor.gradebook.lms.roster import Roster
 from labkit.instructor.gradebook.marks.marking import ClassState
-from labkit.instructor.gradebook.marks.students import Uploader, assign
 from labkit.instructor.gradebook.record.contents import Contents, work_digest
-from labkit.instructor.gradebook.record.facts import ClassList, Fact, Status, UngradedFile, Upload
+from labkit.instructor.gradebook.record.facts import Fact, UngradedFile, Upload, UploadChoice
 from labkit.instructor.gradebook.record.record import Record
+from labkit.instructor.gradebook.sheet_intake import sheet_facts
 from labkit.instructor.gradebook.upgrade import earlier_work_digests
 from labkit.lessons.checks.exercise import Exercise
 
@@ -57,9 +57,7 @@ def download_facts(
         if fact not in record.about(fact.student):
             facts.append(fact)
     if roster is not None:
-        if roster.sheet.text != record.class_list.text:
-            facts.append(ClassList(roster.sheet.text))
-        facts += worksheet_facts(roster, last, record)
+        facts += sheet_facts(roster, last, record, is_with_download=True)
     return facts, given
 
 
@@ -102,28 +100,6 @@ def _upload(
     )
 
 
-def worksheet_facts(sheet: Roster, uploads: Mapping[str, Upload], record: Record) -> list[Status]:
-    """Return the statuses in Moodle's worksheet that are news. It came with these `uploads`."""
-    if sheet.platform != "moodle":
-        return []
-    uploaders = [Uploader(student, u.origin, not u.is_missing) for student, u in uploads.items()]
-    owners, news = assign(uploaders, sheet)[0], []
-    for person in sheet.people:
-        work = uploads[owners[person.label]].work if person.label in owners else ""
-        origin = person.origin
-        status = Status(
-            student=person.label,
-            late=origin.late,
-            is_draft=origin.is_draft,
-            time=person.time,
-            work=work,
-        )
-        known = [fact for fact in record.about(person.label) if isinstance(fact, Status)]
-        if known[-1:] != [status]:
-            news.append(status)
-    return news
-
-
 def jobs(
     record: Record,
     contents: Contents,
@@ -138,10 +114,11 @@ def jobs(
     """
     state = ClassState(record)
     works: dict[str, dict[str, Submission]] = defaultdict(dict)
+    chosen = {fact.work for fact in record.facts if isinstance(fact, UploadChoice)}
     for upload in state.needed():
         key = upload.student, upload.work
         is_wanted = key in given or upload == state.newest[upload.student] or record.replays(*key)
-        if is_wanted and upload.work not in works[upload.student]:
+        if (is_wanted or upload.work in chosen) and upload.work not in works[upload.student]:
             readings = (u for u in record.uploads[upload.student] if u.work == upload.work)
             stored = (contents.submission(u, exercise) for u in (upload, *readings))
             if submission := next(filter(None, stored), None):

@@ -13,6 +13,8 @@ from labkit.base.files.text_files import decode
 from labkit.grading.submissions.origin import Origin
 
 _TABLES = ("extensions", "days_late", "bonus")
+TERMS = {"extension": "extensions", "days_late": "days_late", "bonus": "bonus", "waiver": ""}
+"""What can be set for one student, and its table in a policy file."""
 _WORDS = {"percent_of": ("maximum", "earned"), "deducted_by": ("labkit", "platform")}
 
 
@@ -42,9 +44,13 @@ class Terms:
     """What a policy says for one student."""
 
     late: LateRule | None
-    extension: float
-    days_late: float | None
-    bonus: float
+    extension: float = 0.0
+    days_late: float | None = None
+    bonus: float = 0.0
+    waiver: float = 0.0
+    """Not 0 if no lateness of theirs counts."""
+    days_late_at: int = 0
+    """The number of the fact that gave `days_late`."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -56,16 +62,14 @@ class Policy:
     days_late: Mapping[str, float] = field(default_factory=dict)
     bonus: Mapping[str, float] = field(default_factory=dict)
 
-    def terms(self, names: Sequence[str]) -> Terms:
-        """Return the terms of the student with these `policy_names`."""
-
-        def lookup(table: Mapping[str, float]) -> float | None:
-            return next((table[name] for name in names if name in table), None)
-
-        extension, bonus = lookup(self.extensions) or 0, lookup(self.bonus) or 0
-        return Terms(
-            late=self.late, extension=extension, days_late=lookup(self.days_late), bonus=bonus
-        )
+    def entries(self, names: Sequence[str]) -> dict[str, float]:
+        """Return the `TERMS` that the tables have for the student with these `policy_names`."""
+        found = {}
+        for term, heading in TERMS.items():
+            table = getattr(self, heading, {})
+            for name in filter(table.__contains__, reversed(names)):
+                found[term] = table[name]
+        return found
 
     def require_students(self, owners: Mapping[str, Collection[str]], name: str) -> None:
         """Raise InvalidParameter for a name that has no `owners`, or several."""
@@ -94,18 +98,21 @@ def parse_policy(data: bytes, name: str) -> Policy:
         if not isinstance(values, dict):
             raise InvalidParameter(f"{name}: {table} must be a table, [{table}]")
         for key, value in values.items():
-            if table == "late" and key in _WORDS:
-                is_valid, expected = value in _WORDS[key], '"{}" or "{}"'.format(*_WORDS[key])
-            else:
-                is_valid = type(value) in (int, float) and 0 <= value < 1e6
-                expected = "a number from 0, and put a student's name in quotes"
-            if not is_valid:
-                raise InvalidParameter(
-                    f"{name}: {key} in [{table}] cannot be {value!r}", hint=f"give {expected}"
-                )
+            require_valid(key if table == "late" else "", value, f"{name}: {key} in [{table}]")
     late = document.pop("late", None)
     _require_known(late or {}, [setting.name for setting in fields(LateRule)], name)
     return Policy(late=None if late is None else LateRule(**late), **document)
+
+
+def require_valid(setting: str, value: object, subject: str) -> None:
+    """Raise InvalidParameter if a setting cannot have this value."""
+    if words := _WORDS.get(setting):
+        is_valid, expected = value in words, '"{}" or "{}"'.format(*words)
+    else:
+        is_valid = isinstance(value, int | float) and type(value) is not bool and 0 <= value < 1e6
+        expected = "a number from 0" + ("" if setting else ", and put a student's name in quotes")
+    if not is_valid:
+        raise InvalidParameter(f"{subject} cannot be {value!r}", hint=f"give {expected}")
 
 
 def _require_known(table: Mapping[str, Any], known: Sequence[str], name: str) -> None:

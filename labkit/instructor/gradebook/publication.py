@@ -9,10 +9,12 @@ from pathlib import Path
 from labkit.base.files.stored_file import locked, replace_file
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import slug
+from labkit.instructor.gradebook.exports.stale import withdraw_stale_exports
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.marks.grade import Grade
 from labkit.instructor.gradebook.pages.class_report import render_class_report
 from labkit.instructor.gradebook.pages.review_page import render_review
+from labkit.instructor.gradebook.record.facts import Exported
 from labkit.instructor.gradebook.tables import Gradebook
 from labkit.instructor.gradebook.term import GradedExercise
 
@@ -28,6 +30,13 @@ class Publication:
     exercise_report: Path | None
     similar: int
     edited: set[str]
+    notes: list[str]
+
+
+def _last_shown(directory: GradeDirectory) -> str:
+    """Return the number of the last fact that the files depend on."""
+    facts = reversed(directory.record.facts)
+    return str(next((fact.number for fact in facts if not isinstance(fact, Exported)), 0))
 
 
 class Publisher:
@@ -43,7 +52,7 @@ class Publisher:
     def catch_up(self) -> None:
         """Publish if the files lack a fact, as they do after a kill."""
         with self._directory.reading():
-            number = str(len(self._directory.record.facts))
+            number = _last_shown(self._directory)
         if self._published_number() != number:
             self.publish()
 
@@ -55,11 +64,12 @@ class Publisher:
         with locked(self._marker):
             with directory.reading() as state:
                 grades, pairs = directory.grades(), state.comparison.pairs
-                number = str(len(directory.record.facts))
+                number = _last_shown(directory)
             if self._published_number() != self._last_number:
                 self._reported = {}  # another process has written the reports since
             self._marker.unlink(missing_ok=True)
             directory.hide_from_git()
+            notes = withdraw_stale_exports(directory)
             files = OutputFiles(out)
             book = Gradebook(out, directory.title, files)
             self._write_reports(book, files, grades)
@@ -79,6 +89,7 @@ class Publisher:
             exercise_report=report,
             similar=len(pairs),
             edited=files.changed,
+            notes=notes,
         )
 
     def _write_reports(self, book: Gradebook, files: OutputFiles, grades: list[Grade]) -> None:

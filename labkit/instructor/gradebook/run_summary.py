@@ -10,10 +10,10 @@ from shlex import quote
 from labkit.base.output.listing import abbreviate
 from labkit.base.output.sanitize import for_terminal
 from labkit.grading.review_reason import ReasonKind, has_reason
-from labkit.instructor.gradebook.marks.grade import ABSENT, MARKED, Grade
+from labkit.instructor.gradebook.marks.difference import Change, changes_between
+from labkit.instructor.gradebook.marks.grade import ABSENT, Grade
 from labkit.instructor.gradebook.publication import Publication
 from labkit.instructor.gradebook.record.facts import Fact, UngradedFile
-from labkit.lessons.checks.report import format_points
 
 _MAX_NAMED = 8
 
@@ -42,38 +42,29 @@ def print_summary(
         )
     if files := [fact.path for fact in added if isinstance(fact, UngradedFile)]:
         lines.append(f"not graded, as the review page explains: {abbreviate(files, _MAX_NAMED)}")
-    lines += _changes(graded, {row.submitted_as or row.student: row for row in before})
+    lines += describe_changes(changes_between(before, grades))
+    lines += publication.notes
     lines += _open_matters(publication, out)
     for line in lines:
         print(for_terminal(line))
 
 
-def _changes(graded: dict[str, Grade], before: dict[str, Grade]) -> Iterator[str]:
-    """Yield the lines that list each change of the checks' points, by cause."""
-    lines: dict[str, list[str]] = defaultdict(list)
-    for student, row in sorted(graded.items()):
-        old, new = before.get(student), row.basis.replayed
-        if old is None or new is None:
-            continue
-        if old.basis.work == row.basis.work and row.changes != old.changes:
-            was, cause = row.changes[-1].old, row.changes[-1].cause
-        elif old.basis.work != row.basis.work and old.basis.replayed not in (None, new):
-            was, cause = old.basis.replayed or 0, "another upload counts"
-        else:
-            continue
-        line = f"  {student}: {format_points(was)} → {format_points(new)}"
-        if row.status == MARKED:
-            line += f", and you gave {format_points(row.checks_score or 0)}"
-        lines[cause].append(line + (", undecided until you review it" if row.is_undecided else ""))
-    for cause, group in lines.items():
-        yield f"{len(group)} {'mark has' if len(group) == 1 else 'marks have'} changed; {cause}:"
-        yield from group
+def describe_changes(changes: Sequence[Change]) -> Iterator[str]:
+    """Yield the lines that list the marks that have changed, by cause."""
+    groups = defaultdict(list)
+    for change in changes:
+        groups[change.cause].append(change)
+    for cause, group in groups.items():
+        marks = "mark has" if len(group) == 1 else "marks have"
+        yield f"{len(group)} {marks} changed{cause and f'; {cause}'}:"
+        yield from (f"  {change}" for change in group)
 
 
 def _open_matters(publication: Publication, out: Path) -> Iterator[str]:
     grades = publication.grades
     for kind, text in (
         (ReasonKind.WITHDRAWN, "had a withdrawn variant, and need your decision"),
+        (ReasonKind.UNSEEN, "have work on Moodle that no download has had; download again"),
         (ReasonKind.OUTDATED, "have a mark from other checks; grade their download again"),
     ):
         if names := [row.student for row in grades if has_reason(row.review, kind)]:

@@ -78,7 +78,7 @@ class Gradebook:
         if any(result.is_undecided for result in ordered):
             columns += (_UNDECIDED,)
             for index, result in enumerate(ordered):
-                grades[index] += ("yes" if result.is_undecided else "",)
+                grades[index] += (_why_undecided(result),)
         review = [
             (
                 result.student,
@@ -129,13 +129,17 @@ class Gradebook:
                 *(_flat(result.origin.late), _flat(result.submitted_as), result.comment),
                 *(_policy(result) if has_policy else ()),
                 *_incident_cells(result, len(incident_columns)),
-                *(["yes" if result.is_undecided else None] if has_undecided else ()),
+                *([_why_undecided(result) or None] if has_undecided else ()),
             )
             for result in ordered
         ]
         return self._products.write(
             self._out / "grades.xlsx", spreadsheet(self._title, columns, rows)
         )
+
+
+def _why_undecided(result: Grade) -> str:
+    return _flat(result.doubts[0]) if result.is_undecided else ""
 
 
 def _open_matters(result: Grade) -> list[str]:

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from decimal import ROUND_HALF_UP, Decimal
 from typing import NamedTuple
 
 from labkit.base.errors import InvalidParameter
 from labkit.instructor.gradebook.lms.roster import MOODLE_NO, Person, Roster, fold
 from labkit.instructor.gradebook.lms.sheet import Field
-from labkit.instructor.gradebook.marks.grade import ABSENT, MARKED, Grade
+from labkit.instructor.gradebook.marks.grade import ABSENT, MARKED, UNSEEN, Grade, why_open
 from labkit.instructor.gradebook.marks.students import Uploader, assign
 
 _NUMBER = re.compile(r"\d+(?:([.,])(\d+))?")
@@ -36,7 +36,9 @@ class FilledSheet:
     filled: int
     unchanged: dict[str, list[str]]
     unplaced: list[str]
-    changes: list[CellChange] = field(default_factory=list)
+    changes: list[CellChange]
+    marks: dict[str, float | None]
+    """The marks that it now has. None is a 0 for handing in nothing."""
 
 
 def fill_sheet(
@@ -59,11 +61,14 @@ def fill_sheet(
     values: dict[Field, str] = {}
     unchanged: dict[str, list[str]] = {}
     changes = []
+    marks: dict[str, float | None] = {}
     for person in roster.people:
         label, row, cell = person.label, assigned.get(person.label), _cell(roster, person, index)
         is_absent = label not in with_work
         is_zeroed = is_absent and zero_missing and not cell.value
         reason = _why_no_grade(cell, row, is_absent=is_absent, is_zeroed=is_zeroed)
+        if is_absent and person.has_work:
+            reason = UNSEEN
         if not reason and _is_locked(roster, person):
             reason = "locked in Moodle"
         if reason:
@@ -75,9 +80,11 @@ def fill_sheet(
         elif cell.value and not replace:
             conflict = f"{label} ({cell.value}, not {value})"
             unchanged.setdefault("have another grade (--replace)", []).append(conflict)
+            continue
         else:
             values[cell] = value
             changes.append(CellChange(label, cell.value, value))
+        marks[row.student if row else label] = row.score if row else None
     placed = {row.student for row in assigned.values()}
     unplaced = [row.student for row in grades if row.student not in placed]
     data = roster.sheet.with_values(values)
@@ -88,6 +95,7 @@ def fill_sheet(
         unchanged=unchanged,
         unplaced=unplaced,
         changes=changes,
+        marks=marks,
     )
 
 
@@ -120,11 +128,7 @@ def _why_no_grade(cell: Field, row: Grade | None, *, is_absent: bool, is_zeroed:
         return "excused"
     if is_absent:
         return "" if is_zeroed else "handed in nothing"
-    if row is None or row.score is None:
-        return "need a mark by hand"
-    if row.unmarked:
-        return "have a written answer that is not marked yet"
-    return "have a mark that you have not decided yet" if row.is_undecided else ""
+    return "need a mark by hand" if row is None else why_open(row)
 
 
 def _share(row: Grade | None) -> float:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from functools import cache
 
 DAY_S = 86_400
 _DASH = re.compile(r"\s[-–—]\s")
@@ -13,6 +14,10 @@ _LATE = re.compile(
 )
 _AMOUNT = re.compile(r"(\d+) ([^\W\d]+)")
 _CLOCK = re.compile(r"(\d{1,2}):(\d\d)(?:\s*([AP])M)?", re.IGNORECASE)
+_DAY = re.compile(r"(?<![\d:])\d{1,2}(?![\d:])")
+_WORD = re.compile(r"[^\W\d]+")
+_LANGUAGES = "en de fr es it pt nl ca sv da nb fi pl cs sk hu ro tr el ru uk id"
+"""The languages whose months are read. In others, times can only be told apart."""
 _UNITS = (
     # How a unit begins in the languages of `_LATE`, its seconds, and those of the next smaller one.
     (("year", "jahr", "an", "año", "jaar", "jaren"), 365 * DAY_S, DAY_S),
@@ -30,7 +35,8 @@ def delay_text(statuses: Iterable[str]) -> str:
     """
     parts = (part for status in statuses for part in _DASH.split(status)[1:])
     timed = (part for part in parts if re.search(r"\d", part) or says_late(part))
-    return next((part for part in timed if not _YEAR.search(part)), "")
+    # Moodle may end a status with a dash, where it has nothing more to say.
+    return next((part for part in timed if not _YEAR.search(part)), "").rstrip(" -–—")
 
 
 def says_late(text: str) -> bool:
@@ -60,6 +66,31 @@ def delay_range(text: str, time: str = "", due: str = "") -> tuple[int, int] | N
         if least <= exact <= most and most - least > 60:  # else Moodle had another deadline
             return exact, exact
     return least, most
+
+
+@cache
+def parse_time(text: str) -> str:
+    """Return "Tuesday, 3 November 2026, 2:00 PM" as "2026-11-03 14:00", or "" if it is no time."""
+    year, day, seconds = _YEAR.search(text), _DAY.search(text), _seconds_of_day(text)
+    if not year or not day or seconds is None:
+        return ""
+    words = _WORD.findall(text.casefold())
+    for months in map(_months, _LANGUAGES.split()):
+        for word in filter(months.__contains__, words):
+            clock = f"{seconds // 3600:02}:{seconds // 60 % 60:02}"
+            return f"{year[0]}-{months[word]:02}-{int(day[0]):02} {clock}"
+    return ""
+
+
+@cache
+def _months(language: str) -> dict[str, int]:
+    from babel.dates import get_month_names
+
+    return {
+        _WORD.findall(name.casefold())[-1]: number
+        for context in ("format", "stand-alone")
+        for number, name in get_month_names("wide", context, language).items()
+    }
 
 
 def _seconds_of_day(text: str) -> int | None:

@@ -37,6 +37,8 @@ _PARTICIPANT = re.compile(r"(\D+?)\s*(\d+)")
 _DECIMAL = re.compile(r"\d+[.,]\d+")
 _INTEGER = re.compile(r"[1-9]\d{0,4}")
 _DRAFT = re.compile(r"(draft|entwurf|brouillon|borrador|bozza|kladwerk|rascunho)\b", re.IGNORECASE)
+_HANDED_IN = re.compile(r"submitted|zur bewertung|remis|enviad|consegnat|ingestuurd", re.IGNORECASE)
+_NOTHING = re.compile(r"no submission|keine abgabe|pas de travail|sin entrega", re.IGNORECASE)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -49,6 +51,8 @@ class Person:
     row: tuple[Field, ...] = field(default=(), repr=False, compare=False)
     time: str = ""
     """The time of the submission, in the words of Moodle's worksheet."""
+    has_work: bool | None = None
+    """Whether Moodle has a submission, or None if the sheet does not tell."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -65,6 +69,8 @@ class Roster:
     people: tuple[Person, ...]
     maximum_column: int | None = None
     points_row: tuple[Field, ...] = ()
+    modified: float = field(default=0.0, compare=False)
+    """The time of its file, or 0 if that is unknown."""
 
 
 def fold(text: str) -> str:
@@ -80,7 +86,7 @@ def fold(text: str) -> str:
 def read_roster(path: Path) -> Roster:
     """Read a roster. Raises InvalidParameter."""
     try:
-        return parse_roster(path.read_bytes(), path.name)
+        return replace(parse_roster(path.read_bytes(), path.name), modified=path.stat().st_mtime)
     except OSError as error:
         raise InvalidParameter(f"cannot read {path}: {error.strerror}") from error
 
@@ -152,6 +158,8 @@ def _moodle(roster: Roster, rows: Sequence[tuple[Field, ...]]) -> Roster | None:
     numbers = {row: match[2] for row, match in matches.items() if match}
     columns = _moodle_columns(roster.header, list(numbers), landmarks)
     people = tuple(_participant(row, number, columns) for row, number in numbers.items())
+    if not any(person.has_work for person in people):  # a list from before anybody handed in
+        people = tuple(replace(person, has_work=None) for person in people)
     return replace(roster, platform="moodle", people=people, maximum_column=landmarks.maximum)
 
 
@@ -221,7 +229,16 @@ def _participant(row: tuple[Field, ...], number: str, columns: _MoodleColumns) -
         is_draft=any(map(_DRAFT.match, status.values())),
     )
     time = _value(row, columns.time).strip("-")
-    return Person(label=label, origin=origin, group=_value(row, columns.group), row=row, time=time)
+    has_work = None if columns.time is None else bool(time)
+    words = [text for index, text in status.items() if index not in (columns.group, columns.email)]
+    if any(map(_NOTHING.match, words)):
+        has_work, time = False, ""
+    elif origin.is_draft or any(map(_HANDED_IN.match, words)):
+        has_work = True
+    elif origin.late and not time:  # it may be late work, or work that is overdue
+        has_work = None
+    group = _value(row, columns.group)
+    return Person(label=label, origin=origin, group=group, row=row, time=time, has_work=has_work)
 
 
 def _maximum_column(rows: Sequence[tuple[Field, ...]], width: int) -> int | None:

@@ -6,7 +6,7 @@ times of the files, which copying can change, so an older upload stays a possibl
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -34,8 +34,11 @@ class Attempt:
         return self.rank, bool(self.upload.origin.late), self.modified
 
 
-def attempts(uploads: Sequence[Upload]) -> list[Attempt]:
-    """Return the attempts of one student, oldest first."""
+def attempts(uploads: Sequence[Upload], ranks: Mapping[str, int] | None = None) -> list[Attempt]:
+    """Return the attempts of one student, oldest first.
+
+    `ranks` has the order of the work that Moodle's worksheets list. Other work may be the newest.
+    """
     readings: dict[object, list[Upload]] = {}
     for upload in uploads:
         origin = upload.origin
@@ -48,6 +51,8 @@ def attempts(uploads: Sequence[Upload]) -> list[Attempt]:
     for same in readings.values():
         origin = same[-1].origin
         rank = origin.sequence if has_numbers else _seconds(origin) if has_times else 0
+        if ranks and not rank:
+            rank = ranks.get(same[-1].work, max(ranks.values()))
         # A copy of an old download has new times, and must not make its work the newest.
         found.append(
             Attempt(

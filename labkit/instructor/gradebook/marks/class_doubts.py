@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from functools import cached_property
 
 from labkit.base.output.listing import abbreviate
 from labkit.grading.reports.result import Result
@@ -19,17 +20,35 @@ class Comparison:
     """The doubts about each student, and the submissions to show side by side."""
 
     def __init__(self, results: Sequence[Result], checks: Checks) -> None:
-        solution = solution_pairs(results, checks.solution_code, checks.given_code)
-        groups = group_pairs(results, checks.solution_code, checks.given_code)
-        self.pairs = _shown(solution, similar_pairs(results, checks.given_code), groups)
-        self.doubts: dict[str, list[ReviewReason]] = defaultdict(list)
+        self._results, self._checks = results, checks
+
+    def is_of(self, results: Sequence[Result], checks: Checks) -> bool:
+        return checks is self._checks and list(map(id, results)) == list(map(id, self._results))
+
+    @cached_property
+    def _solution(self) -> list[Pair]:
+        return solution_pairs(self._results, self._checks.solution_code, self._checks.given_code)
+
+    @cached_property
+    def _groups(self) -> list[list[Pair]]:
+        return group_pairs(self._results, self._checks.solution_code, self._checks.given_code)
+
+    @cached_property
+    def pairs(self) -> list[Pair]:
+        similar = similar_pairs(self._results, self._checks.given_code)
+        return _shown(self._solution, similar, self._groups)
+
+    @cached_property
+    def doubts(self) -> dict[str, list[ReviewReason]]:
+        doubts = defaultdict(list)
         for result, reason in (
-            *_solution_doubts(solution),
-            *_group_doubts(groups),
-            *_edition_doubts(results, checks),
-            *answer_doubts(results),
+            *_solution_doubts(self._solution),
+            *_group_doubts(self._groups),
+            *_edition_doubts(self._results, self._checks),
+            *answer_doubts(self._results),
         ):
-            self.doubts[result.student].append(reason)
+            doubts[result.student].append(reason)
+        return doubts
 
 
 def _shown(solution: list[Pair], similar: list[Pair], groups: list[list[Pair]]) -> list[Pair]:

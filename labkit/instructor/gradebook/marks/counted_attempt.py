@@ -8,7 +8,7 @@ mark for the older one makes the mark undecided.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from labkit.grading.review_reason import ReasonKind, ReviewReason
@@ -20,12 +20,12 @@ from labkit.instructor.gradebook.marks.lateness import (
     in_course_time,
     lateness,
     penalty,
-    status_of,
 )
+from labkit.instructor.gradebook.marks.platform import Timeline
 from labkit.instructor.gradebook.marks.students import Student
 from labkit.instructor.gradebook.marks.written import with_mark
 from labkit.instructor.gradebook.policy import Terms, policy_names
-from labkit.instructor.gradebook.record.facts import Replay, Status, Upload
+from labkit.instructor.gradebook.record.facts import Allowance, Replay, Upload, UploadChoice
 from labkit.instructor.gradebook.record.record import Record
 from labkit.lessons.checks.report import format_points
 
@@ -38,6 +38,10 @@ class StudentAttempt:
     origin: Origin
     late: Lateness
     replays: list[Replay]
+    time: str
+    """When it was handed in, if the platform tells."""
+    is_listed: bool
+    """Whether a worksheet has its time."""
 
     @property
     def upload(self) -> Upload:
@@ -49,7 +53,11 @@ class StudentWork:
     """All attempts of a student, by whether they can count."""
 
     terms: Terms
+    attempts: list[StudentAttempt]
     newest: StudentAttempt
+    chosen: StudentAttempt | None
+    """The attempt that the instructor has chosen among all of these."""
+    platform_doubts: list[ReviewReason]
     alternatives: list[StudentAttempt]
     """The attempts that count instead if they are worth more: as new, or less late."""
     possibly_newer: list[StudentAttempt]
@@ -60,7 +68,8 @@ class StudentWork:
     @property
     def needed(self) -> list[StudentAttempt]:
         """The attempts whose marks are needed."""
-        return [self.newest, *self.alternatives, *self.possibly_newer]
+        chosen = [self.chosen] if self.chosen else []
+        return [self.newest, *chosen, *self.alternatives, *self.possibly_newer]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -73,18 +82,31 @@ class Choice:
     """What less late work is worth. No penalty takes the mark below it."""
 
 
-def terms_of(student: Student, origin: Origin, record: Record) -> Terms:
-    names = policy_names(student.label, student.listed_as, origin, student.group)
-    return record.policy.terms(names)
+def terms_of(names: Sequence[str], record: Record) -> Terms:
+    """Return the terms of the student with these `policy_names`. What was set last holds."""
+    policy = record.policy
+    values = policy.entries(names)
+    numbers = dict.fromkeys(values, record.rules.number)
+    in_file = set(values)
+    for name in reversed(names):
+        for fact in record.in_force(name, Allowance):
+            if fact.term not in in_file or fact.number > record.rules.number:
+                values[fact.term], numbers[fact.term] = fact.value, fact.number
+    return Terms(late=policy.late, days_late_at=numbers.get("days_late", 0), **values)
+
+
+def student_terms(student: Student, origin: Origin, record: Record) -> Terms:
+    return terms_of(policy_names(student.label, student.listed_as, origin, student.group), record)
 
 
 def work_of(student: Student, record: Record) -> StudentWork:
     """Return the attempts of a student who has uploads."""
-    ordered = attempts(record.uploads[student.uploader])
+    timeline = Timeline.of(student, record)
+    ordered = attempts(record.uploads[student.uploader], timeline.ranks)
     last = newest(ordered)
-    terms = terms_of(student, student.identity(last.upload.origin), record)
+    terms = student_terms(student, student.identity(last.upload.origin), record)
     usable = [attempt for attempt in ordered if attempt is last or not attempt.upload.problem]
-    *older, latest = _with_lateness(student, usable, terms, record)
+    *older, latest = _with_lateness(student, usable, terms, timeline, record)
     last_by_days = {other.late.days: other for other in older if _is_less_late(other, latest)}
     alternatives, possibly_newer = list(last_by_days.values()), []
     for other in older:
@@ -95,32 +117,47 @@ def work_of(student: Student, record: Record) -> StudentWork:
     later = [attempt.upload for attempt in ordered if attempt.order > last.order]
     return StudentWork(
         terms=terms,
+        attempts=[*older, latest],
         newest=latest,
+        chosen=_chosen(student, [*older, latest], ordered, record),
+        platform_doubts=timeline.doubts(),
         alternatives=alternatives,
         possibly_newer=possibly_newer,
         unusable=[upload for upload in later if not upload.is_empty],
     )
 
 
-def _with_lateness(
-    student: Student, usable: list[Attempt], terms: Terms, record: Record
-) -> list[StudentAttempt]:
-    about = record.about(student.person.label if student.person else student.label)
-    statuses = [fact for fact in about if isinstance(fact, Status)]
+def _chosen(
+    student: Student, usable: list[StudentAttempt], ordered: list[Attempt], record: Record
+) -> StudentAttempt | None:
+    choices = [fact for name in student.names for fact in record.in_force(name, UploadChoice)]
+    if not choices or any(attempt.first.number > choices[-1].number for attempt in ordered):
+        return None
+    return next((attempt for attempt in usable if attempt.upload.work == choices[-1].work), None)
 
+
+def _with_lateness(
+    student: Student, usable: list[Attempt], terms: Terms, timeline: Timeline, record: Record
+) -> list[StudentAttempt]:
     def for_student(attempt: Attempt, stated_days: float | None) -> StudentAttempt:
         origin = in_course_time(student.identity(attempt.upload.origin), record.deadline)
-        if status := status_of(attempt.work, statuses):
+        own = timeline.status_of(attempt.work)
+        status = own or timeline.current
+        if status and status.has_work is not False:
             origin = replace(origin, late=status.late or origin.late, is_draft=status.is_draft)
-        time = status.time if status else ""
-        late = lateness(origin, time, record.deadline, terms, stated_days)
-        if origin.platform == "moodle" and terms.late and not status and stated_days is None:
-            late = Lateness(
-                days=None, text="no worksheet from Moodle has this student", is_unreadable=True
-            )
-        replays = record.replays(student.uploader, attempt.work)
+        late = lateness(origin, status.time if status else "", record.deadline, terms, stated_days)
+        needs_worksheet = origin.platform == "moodle" and terms.late and not terms.waiver
+        if needs_worksheet and not own and stated_days is None:
+            missing = "upload" if status else "student"
+            text = f"no worksheet from Moodle has this {missing}"
+            late = Lateness(days=None, text=text, is_unreadable=True)
         return StudentAttempt(
-            attempt=attempt, origin=replace(origin, late=late.text), late=late, replays=replays
+            attempt=attempt,
+            origin=replace(origin, late=late.text),
+            late=late,
+            replays=record.replays(student.uploader, attempt.work),
+            time=own.time if own else origin.submitted,
+            is_listed=attempt.work in timeline.ranks,
         )
 
     result = [for_student(attempt, None) for attempt in usable]
@@ -129,7 +166,7 @@ def _with_lateness(
         late = [index for index, attempt in enumerate(result) if attempt.late.text] or [
             len(result) - 1
         ]
-        known = [index for index in late if usable[index].first.number < record.rules.number]
+        known = [index for index in late if usable[index].first.number < terms.days_late_at]
         index = (known or late)[-1]
         result[index] = for_student(usable[index], terms.days_late)
     return result
@@ -156,6 +193,8 @@ def choose(work: StudentWork, student: Student, record: Record, decided: Standin
 
     if not work.newest.replays:
         return None
+    if work.chosen and work.chosen.replays:
+        return Choice(counted=work.chosen, reasons=[], floor=0)
     replayed = [attempt for attempt in (work.newest, *work.alternatives) if attempt.replays]
     # Points that were given in view of all uploads stay with the work that they were for.
     has_seen_all = decided.last and decided.last.basis.newest == work.newest.upload.work
@@ -169,13 +208,17 @@ def choose(work: StudentWork, student: Student, record: Record, decided: Standin
 def _doubts(
     work: StudentWork, counted: StudentAttempt, worth: Callable[[StudentAttempt], float]
 ) -> Iterator[ReviewReason]:
-    """Yield a reason for attempt upload that the student may have meant to count instead."""
+    """Yield a reason for each upload that the student may have meant to count instead."""
     for upload in work.unusable:
         text = f"a later upload was not graded: {upload.problem}"
         yield ReviewReason(ReasonKind.UPLOADS, text, work=upload.work)
     for other in work.possibly_newer:
         score = other.replays[-1].result.score if other.replays else None
-        if score is not None and worth(other) > worth(counted):
+        if score is None or worth(other) == worth(counted):
+            continue
+        # A worksheet that came later speaks for its upload, and the times of the files against it.
+        is_disputed = other.is_listed and other.attempt.first.number > counted.attempt.first.number
+        if is_disputed or worth(other) > worth(counted):
             text = (
                 f"another upload got {format_points(score)}, and only the times of the files say "
                 "that it is the older one"

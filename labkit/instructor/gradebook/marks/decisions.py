@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from labkit.base.errors import InvalidParameter
 from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
 from labkit.instructor.gradebook.marks.grade import MARKED, Grade
-from labkit.instructor.gradebook.record.facts import Action, Basis, Decision, Reversal
+from labkit.instructor.gradebook.record.facts import Action, Basis, Decision, Reversal, UploadChoice
 from labkit.instructor.gradebook.record.record import Record
 from labkit.lessons.checks.report import format_points
 
@@ -199,7 +199,11 @@ def _has_risen(row: Grade) -> bool:
 
 def clear(record: Record, names: Sequence[str]) -> list[Reversal]:
     """Return the facts that take back every decision under these names."""
-    return [Reversal(name, fact.number) for name in names for fact in record.decisions(name)]
+    return [
+        Reversal(name, fact.number)
+        for name in names
+        for fact in (*record.decisions(name), *record.in_force(name, UploadChoice))
+    ]
 
 
 def parse_mark(text: str, row: Grade) -> float:
@@ -214,7 +218,7 @@ def parse_points(text: str, maximum: float, limit_name: str = "the exercise's ma
     if text.strip().startswith("+"):
         raise InvalidParameter(
             f"cannot set the mark to {text!r}: points replace the mark, and are not added to it",
-            hint="give the new mark, or add points under [bonus] with labkit gradebook policy",
+            hint="give the new mark, or give a bonus",
         )
     try:
         points = float(text.replace(",", "."))

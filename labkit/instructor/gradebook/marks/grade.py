@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.student_view import StudentView, student_view
-from labkit.grading.review_reason import ReasonKind, ReviewReason
+from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
 from labkit.grading.submissions.origin import Origin
 from labkit.instructor.gradebook.record.facts import Basis
 from labkit.lessons.checks.report import format_points
@@ -15,10 +15,12 @@ MARKED = "marked"
 """The status of a grade whose points the instructor gave."""
 ABSENT = "nothing was handed in"
 """The reason of a student who is on the roster only."""
+UNSEEN = "have work on the platform that no download has had"
 UNMARKED = "a written answer is not marked yet, so the score is provisional"
 _ALWAYS_IN_DOUBT = {
     *(ReasonKind.NO_MARK, ReasonKind.WITHDRAWN, ReasonKind.OUTDATED, ReasonKind.DECISION),
     *(ReasonKind.PENALTY, ReasonKind.DRAFT, ReasonKind.ROSTER),
+    *(ReasonKind.UNSEEN, ReasonKind.REMOVED),
 }
 _IN_DOUBT_IF_POINTS_ARE_LOST = {ReasonKind.FILES, ReasonKind.UPLOADS, ReasonKind.GRADER}
 
@@ -100,6 +102,19 @@ class Grade(Result):
         """The score without the written answers and the policy."""
         earned = self.score if self.earned is None else self.earned
         return None if earned is None else round(earned - self.written_score, 6)
+
+
+def why_open(row: Grade) -> str:
+    """Return why a mark is not exported, in words that follow a number of students, or ""."""
+    if row.final_score is not None:
+        return ""
+    if has_reason(row.review, ReasonKind.UNSEEN):
+        return UNSEEN
+    if row.score is None:
+        return "need a mark by hand"
+    if row.unmarked:
+        return "have a written answer that is not marked yet"
+    return "have a mark that you have not decided yet"
 
 
 def describe_adjustments(row: Grade) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import datetime
 
 from labkit.instructor.gradebook.marks.grade import Grade
 from labkit.instructor.gradebook.record import facts
@@ -34,8 +35,8 @@ def history(row: Grade, record: Record) -> list[Event]:
             works.setdefault(fact.work, len(works) + 1)
         if text := _describe(fact, works, row):
             is_reversed = fact.number in record.reversed
-            is_open = isinstance(fact, facts.Decision | facts.WrittenMark) and not is_reversed
-            time = fact.at[:16].replace("T", " ")
+            is_open = isinstance(fact, facts.REVERSIBLE) and not is_reversed
+            time = fact.at and f"{datetime.fromisoformat(fact.at):%Y-%m-%d %H:%M %Z}"
             events.append(
                 Event(at=time, text=text, reversible=fact.number * is_open, is_reversed=is_reversed)
             )
@@ -64,17 +65,49 @@ def _describe(fact: Fact, works: dict[str, int], row: Grade) -> str:
             return f"You gave a written answer {format_points(fact.points)}. {fact.comment}"
         case facts.Reversal():
             return "You took a decision back"
+        case facts.UploadChoice():
+            return f"You chose upload {works.get(fact.work, '')} to count"
+        case facts.Allowance():
+            return _allowance(fact)
         case facts.Status():
-            draft = "a draft" if fact.is_draft else ""
-            words = filter(None, (draft, fact.late or "not late", fact.time))
-            return f"Moodle's worksheet says: {', '.join(words)}"
+            return _status(fact)
+    return _describe_for_class(fact, row)
+
+
+def _describe_for_class(fact: Fact, row: Grade) -> str:
+    match fact:
         case facts.Checks():
             return "The class was graded with this version of the exercise and these options"
         case facts.Deadline():
-            return f"The deadline is {fact.due} {fact.timezone}" if fact.due else "No deadline"
+            zone = fact.timezone or (fact.utc_offset and f"UTC{fact.utc_offset}")
+            return f"The deadline is {fact.due} {zone}" if fact.due else "No deadline"
         case facts.ClassList():
             return "A roster was given"
-    return "A policy was applied"
+        case facts.Rules():
+            return "A policy was applied"
+        case facts.LatePolicy():
+            return "You set the late rule" if fact.rule else "You removed the late rule"
+        case facts.Exported() if row.student in fact.marks:
+            return f"The mark {format_points(fact.marks[row.student] or 0)} was exported"
+    return ""
+
+
+def _status(fact: facts.Status) -> str:
+    words = ["a draft" if fact.is_draft else "", fact.late or "not late", fact.time]
+    says = "no submission" if fact.has_work is False else ", ".join(filter(None, words))
+    source = "An older worksheet" if fact.is_outdated else "Moodle's worksheet"
+    return f"{source} says: {says}"
+
+
+def _allowance(fact: facts.Allowance) -> str:
+    value = format_points(fact.value)
+    days = f"{value} {'day' if fact.value == 1 else 'days'}"
+    return {
+        "extension": f"You gave an extension of {days}",
+        "days_late": f"You counted the work as {days} late",
+        "bonus": f"You gave a bonus of {value}",
+        "waiver": "You waived the late penalty" if fact.value else "You ended the waiver",
+    }[fact.term]
 
 
 def _decision(fact: facts.Decision) -> str:

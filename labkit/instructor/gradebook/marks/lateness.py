@@ -3,13 +3,12 @@
 Suppose that Ada earned 8 of 10, and Moodle says "2 days 1 hour late". She has an extension of one
 day, which leaves 25 hours, or two days that have begun. At 10 % of the maximum for each, her mark
 is 6. Canvas says that a file is late, but not how late. Nothing is deducted then, and the mark is
-undecided until the instructor gives the days in [days_late].
+undecided until the instructor gives the days.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -19,7 +18,7 @@ from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.origin import Origin
 from labkit.instructor.gradebook.lms.moodle_status import DAY_S, delay_range, says_late
 from labkit.instructor.gradebook.policy import LateRule, Terms
-from labkit.instructor.gradebook.record.facts import Deadline, Status
+from labkit.instructor.gradebook.record.facts import Deadline
 
 _TIMED_PLATFORMS = ("blackboard", "brightspace")
 _DEDUCTING_PLATFORMS = {"canvas": "Canvas", "moodle": "Moodle"}
@@ -32,24 +31,6 @@ class Lateness:
     days: int | None = 0
     text: str = ""
     is_unreadable: bool = False
-
-
-def status_of(work: str, statuses: Sequence[Status]) -> Status | None:
-    """Return what Moodle's worksheets say about one of a student's uploads.
-
-    A worksheet describes only the newest submission, which it names by its time. That time belongs
-    to the first work that came with it, and the last worksheet with that time is the one that
-    knows of an extension. Work that was submitted on time stays so if it is submitted again.
-    """
-    owners: dict[str, str] = {}
-    for status in statuses:
-        if status.time and status.work:
-            owners.setdefault(status.time, status.work)
-    latest = {status.time: status for status in statuses}
-    own = [latest[time] for time, owner in owners.items() if owner == work]
-    if own:
-        return min(own, key=lambda status: (status.is_draft, bool(status.late)))
-    return statuses[-1] if statuses else None
 
 
 def in_course_time(origin: Origin, deadline: Deadline) -> Origin:
@@ -78,6 +59,8 @@ def lateness(
     elif text:
         is_unreadable = not says_late(text)
         delay = None if is_unreadable else delay_range(text, time, deadline.due)
+    if terms.waiver:
+        return Lateness(text=text)
     if stated_days is not None:
         delay, is_unreadable = (stated_days * DAY_S,) * 2, False
     if delay is None:
@@ -115,19 +98,17 @@ def late_reasons(
     if late.days == 0 or (rule is not None and rule.deducted_by == "platform"):
         return []
     if late.is_unreadable:
-        text = f"cannot tell whether this is late: {late.text}; give the policy's [days_late]"
+        text = f"labkit cannot tell whether this is late: {late.text}"
         return [ReviewReason(ReasonKind.PENALTY, text, status=late.text)]
     if rule is None:
-        text = f"handed in {late.text or 'late'}; no points were deducted"
+        text = f"handed in {late.text or 'late'}, and no late rule is set"
         return [ReviewReason(ReasonKind.LATE, text, days=late.days)]
     if late.days is None:
         words = "" if late.text == "late" else f" ({late.text})"
-        text = f"late by an unknown time; give it in the policy's [days_late]{words}"
+        text = f"it is late by an unknown number of days{words}"
         return [ReviewReason(ReasonKind.PENALTY, text, days=None)]
     if deducted and not rule.deducted_by and platform in _DEDUCTING_PLATFORMS:
-        text = (
-            f"{_DEDUCTING_PLATFORMS[platform]} may deduct for lateness too; under the policy's "
-            '[late], set deducted_by = "labkit" if it does not, or else "platform"'
-        )
+        name = _DEDUCTING_PLATFORMS[platform]
+        text = f"{name} may deduct for lateness too, and the late rule does not say who deducts"
         return [ReviewReason(ReasonKind.PENALTY, text, platform=platform)]
     return []

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
 
@@ -22,50 +22,62 @@ from labkit.instructor.gradebook.marks.counted_attempt import (
     StudentAttempt,
     StudentWork,
     choose,
-    terms_of,
+    student_terms,
     work_of,
 )
 from labkit.instructor.gradebook.marks.decisions import Standing, standing
 from labkit.instructor.gradebook.marks.grade import ABSENT, MARKED, Grade
 from labkit.instructor.gradebook.marks.lateness import Lateness, late_reasons, penalty
+from labkit.instructor.gradebook.marks.platform import Timeline
 from labkit.instructor.gradebook.marks.students import Student, Uploader, list_students
 from labkit.instructor.gradebook.marks.written import with_mark
 from labkit.instructor.gradebook.policy import Terms
 from labkit.instructor.gradebook.record.facts import (
     Action,
+    Allowance,
     Basis,
     Checks,
     Decision,
+    Exported,
+    Fact,
     Reversal,
     Upload,
+    UploadChoice,
     WrittenMark,
 )
 from labkit.instructor.gradebook.record.record import Record
 from labkit.lessons.checks.report import format_points
 
 _DRAFT = ReviewReason(ReasonKind.DRAFT, "Moodle calls the submission a draft (not submitted)")
+_BLANK = ReviewReason(ReasonKind.BLANK, "the notebook is as it was handed out")
+_PERSONAL = (Decision, WrittenMark, UploadChoice, Allowance, Reversal)
+"""The facts that change only their own student's grade."""
 
 
 class ClassState:
     """What a record says about the whole class. No decision changes it."""
 
-    def __init__(self, record: Record) -> None:
+    def __init__(self, record: Record, earlier: ClassState | None = None) -> None:
         self._record = record
         self.newest = {
             student: newest(attempts(uploads)).upload
             for student, uploads in sorted(record.uploads.items())
         }
         uploaders = [Uploader(name, u.origin, not u.is_missing) for name, u in self.newest.items()]
-        students = list_students(uploaders, record.roster) if uploaders else ()
+        students = list(list_students(uploaders, record.roster)) if uploaders else []
+        students = [*students, *_only_in_worksheets(students, record)]
         self.students = sorted(students, key=lambda row: (row.label.casefold(), row.label))
+        for student in self.students:
+            if len(uploads := record.uploads.get(student.uploader, ())) > 1:
+                ranks = Timeline.of(student, record).ranks
+                self.newest[student.uploader] = newest(attempts(uploads, ranks)).upload
         replays = {name: record.last_replay(name, u.work) for name, u in self.newest.items()}
         self.results = [replay.result for replay in replays.values() if replay]
         self.pending = [student for student, replay in replays.items() if replay is None]
         """The students whose newest upload no run has reached."""
-
-    @cached_property
-    def comparison(self) -> Comparison:
-        return Comparison(self.results, self._record.checks)
+        self.comparison = Comparison(self.results, record.checks)
+        if earlier and earlier.comparison.is_of(self.results, record.checks):
+            self.comparison = earlier.comparison
 
     @cached_property
     def model(self) -> Result | None:
@@ -82,6 +94,19 @@ class ClassState:
                 yield from (attempt.upload for attempt in work_of(student, self._record).needed)
 
 
+def _only_in_worksheets(students: list[Student], record: Record) -> Iterator[Student]:
+    """Yield those who have handed in on Moodle, and are in neither a download nor the roster."""
+    if record.roster is not None and record.roster.platform != "moodle":
+        return
+    numbers = {student.person.origin.id for student in students if student.person}
+    numbers |= {own[-1].origin.id for own in record.uploads.values()}
+    for number in record.statuses.keys() - numbers:
+        statuses = record.statuses[number]
+        current = Timeline(statuses, []).current
+        if current and current.has_work and not any(status.work for status in statuses):
+            yield Student(label=current.student, uploader="")
+
+
 class Marks:
     """The grades of a record that grows. A decision costs only its own student's work."""
 
@@ -94,14 +119,22 @@ class Marks:
     @property
     def state(self) -> ClassState:
         added, self._seen = self._record.facts[self._seen :], len(self._record.facts)
-        decided = [f.student for f in added if isinstance(f, Decision | WrittenMark | Reversal)]
+        added = [fact for fact in added if not isinstance(fact, Exported)]
+        decided = [f.student for f in added if isinstance(f, _PERSONAL) and f.student]
         if self._state is None or len(decided) < len(added):
-            self._state, self._grades = ClassState(self._record), {}
+            self._state, self._grades = ClassState(self._record, self._state), {}
         elif names := set(decided):
             for student in self._state.students:
                 if not names.isdisjoint((student.label, student.listed_as, student.uploader)):
                     self._grades.pop(student.label, None)
         return self._state
+
+    def with_facts(self, facts: Sequence[Fact]) -> Marks:
+        """Return the marks as they would be with these facts. These stay as they are."""
+        self.grades()
+        marks = Marks(self._record.with_facts(facts))
+        marks._seen, marks._state, marks._grades = self._seen, self._state, dict(self._grades)
+        return marks
 
     def grades(self) -> list[Grade]:
         """Return a row for each student, apart from those who are `pending`."""
@@ -129,8 +162,8 @@ def grade(student: Student, record: Record, state: ClassState) -> Grade | None:
         row = _with_reasons(row, *state.comparison.doubts.get(student.uploader, ()))
         late, terms, floor = choice.counted.late, work.terms, choice.floor
     elif state.model is not None:
-        row = _absent_grade(student, state.model)
-        late, terms, floor = Lateness(), terms_of(student, row.origin, record), 0
+        row = _absent_grade(student, state.model, Timeline.of(student, record).doubts())
+        late, terms, floor = Lateness(), student_terms(student, row.origin, record), 0
     else:
         return None
     row = _with_reasons(row, *student.doubts)
@@ -174,11 +207,15 @@ def _replayed_grade(
         *result.review,
         *_withdrawn_variants(result),
         *([_DRAFT] if counted.origin.is_draft else []),
+        *([_BLANK] if result.status == "blank" and not result.review else []),
+        *work.platform_doubts,
         *choice.reasons,
         *_outdated(work, counted, record.checks),
     ]
     notes = list(result.notes)
-    if counted.late.days != work.newest.late.days:
+    if counted is work.chosen and counted is not work.newest:
+        notes.append("your instructor chose this one of your uploads")
+    elif counted.late.days != work.newest.late.days:
         notes.append("your earlier upload counts, because the later one would not get more")
     result = replace(
         result, student=student.label, attempt=counted.upload.attempt, notes=notes, review=review
@@ -206,12 +243,16 @@ def _withdrawn_variants(result: Result) -> Iterator[ReviewReason]:
             yield ReviewReason(ReasonKind.WITHDRAWN, text, variant=incident["variant"])
 
 
-def _absent_grade(student: Student, model: Result) -> Grade:
+def _absent_grade(student: Student, model: Result, unseen: list[ReviewReason]) -> Grade:
+    reason = "no submission could be assigned" if student.doubts else ABSENT
     return Grade(
         student=student.label,
         exercise=model.exercise,
         status="missing",
-        reason="no submission could be assigned" if student.doubts else ABSENT,
+        reason="the submission has not been downloaded"
+        if unseen and not student.doubts
+        else reason,
+        review=[] if student.doubts else unseen,
         score=None,
         max=model.max,
         attempt="none",
@@ -228,7 +269,7 @@ def _outdated(work: StudentWork, counted: StudentAttempt, checks: Checks) -> lis
     """Return a reason if an attempt that may count lacks a replay with today's checks."""
     has_lost_points = counted.replays[-1].result.status != "ok"
     unjudged = [other for other in work.possibly_newer if has_lost_points and not other.replays]
-    for attempt in (work.newest, *work.alternatives, *unjudged):
+    for attempt in [work.chosen] if work.chosen else (work.newest, *work.alternatives, *unjudged):
         result = attempt.replays[-1].result if attempt.replays else None
         if result is None or (result.score is not None and not _is_current(result, checks)):
             text = (

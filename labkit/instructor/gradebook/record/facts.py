@@ -10,6 +10,7 @@ from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReviewReason
 from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.written import WrittenAnswer
+from labkit.instructor.gradebook.policy import LateRule
 from labkit.records.course.judged_by import JudgedBy
 
 
@@ -147,7 +148,7 @@ class WrittenMark(Fact):
 
 @dataclass(frozen=True)
 class Reversal(Fact):
-    """The `Decision` or the `WrittenMark` with the number `of` is taken back."""
+    """The `REVERSIBLE` fact with the number `of` is taken back. `student` is "" for the class."""
 
     student: str
     of: int
@@ -164,6 +165,10 @@ class Status(Fact):
     """The time of the submission, in the worksheet's words."""
     work: str = ""
     """The work that came with the worksheet, or else was the student's newest."""
+    has_work: bool | None = None
+    """Whether Moodle has a submission, or None if the worksheet does not tell."""
+    is_outdated: bool = False
+    """Whether a newer worksheet was known. Then this only tells the time of earlier work."""
 
 
 @dataclass(frozen=True)
@@ -171,6 +176,18 @@ class ClassList(Fact):
     """The roster from now on, as the text of its CSV file."""
 
     text: str
+    modified: float = 0.0
+    """The time of the file, or 0 if that is unknown."""
+
+
+@dataclass(frozen=True)
+class GradeSheet(Fact):
+    """The platform's newest sheet, which the marks are entered in."""
+
+    name: str
+    text: str
+    encoding: str
+    modified: float = 0.0
 
 
 @dataclass(frozen=True)
@@ -178,6 +195,42 @@ class Rules(Fact):
     """The policy from now on, as the text of its TOML file."""
 
     text: str
+
+
+@dataclass(frozen=True)
+class LatePolicy(Fact):
+    """What lateness costs from now on, whatever an earlier policy file says."""
+
+    rule: LateRule | None
+
+
+@dataclass(frozen=True)
+class Allowance(Fact):
+    """One of the policy's `TERMS` for a student or group, whatever an earlier file says."""
+
+    student: str
+    term: str
+    value: float
+
+
+@dataclass(frozen=True)
+class UploadChoice(Fact):
+    """The instructor lets this `work` count, until the student hands in other files."""
+
+    student: str
+    work: str
+
+
+@dataclass(frozen=True)
+class Exported(Fact):
+    """The `marks` that an export had. None stands for a 0 for handing in nothing."""
+
+    kind: str
+    marks: dict[str, float | None]
+    unreachable: list[str]
+    """The students who had a final mark, and whom this export could not give it."""
+    file: str = ""
+    """Its name in the directory of the grades, if it was written there."""
 
 
 @dataclass(frozen=True)
@@ -189,6 +242,8 @@ class UngradedFile(Fact):
     reason: str
 
 
+REVERSIBLE = (Decision, WrittenMark, UploadChoice, Allowance, LatePolicy, Rules, Deadline)
+"""The facts that are the instructor's to take back."""
 _KINDS: dict[str, type[Fact]] = {
     "checks": Checks,
     "deadline": Deadline,
@@ -199,7 +254,12 @@ _KINDS: dict[str, type[Fact]] = {
     "reversal": Reversal,
     "status": Status,
     "roster": ClassList,
+    "grade-sheet": GradeSheet,
     "policy": Rules,
+    "late-policy": LatePolicy,
+    "allowance": Allowance,
+    "upload-choice": UploadChoice,
+    "export": Exported,
     "ungraded-file": UngradedFile,
 }
 _NAMES = {kind: name for name, kind in _KINDS.items()}
@@ -222,6 +282,8 @@ def fact_from_json(stored: dict[str, Any]) -> Fact:
         fields["result"] = result_from_json(fields["result"])
     elif kind is Decision:
         fields |= {"action": Action(fields["action"]), "basis": Basis(**fields["basis"])}
+    elif kind is LatePolicy and fields["rule"] is not None:
+        fields["rule"] = LateRule(**fields["rule"])
     return kind(**fields)
 
 

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterable
+from copy import copy
 from dataclasses import replace
 from functools import cache
+from typing import TypeVar
 
 from labkit.instructor.gradebook.lms.roster import Roster, parse_roster
 from labkit.instructor.gradebook.policy import Policy, parse_policy
@@ -14,13 +15,19 @@ from labkit.instructor.gradebook.record.facts import (
     ClassList,
     Deadline,
     Decision,
+    Exported,
     Fact,
+    GradeSheet,
+    LatePolicy,
     Replay,
     Reversal,
     Rules,
+    Status,
     Upload,
     WrittenMark,
 )
+
+_F = TypeVar("_F", bound=Fact)
 
 
 class Record:
@@ -34,9 +41,14 @@ class Record:
         self.modes_changed_at = 0
         """The number of the last fact in which a given file has another mode."""
         self.class_list, self.rules = ClassList(""), Rules("")
+        self.late_policy: LatePolicy | None = None
+        self.sheet: GradeSheet | None = None
+        self.exports: list[Exported] = []
         self.uploads: dict[str, list[Upload]] = {}
+        self.statuses: dict[str, list[Status]] = {}
+        """What the worksheets say, by Moodle's number: a name can change."""
         self.reversed: set[int] = set()
-        self._by_name: dict[str, list[Fact]] = defaultdict(list)
+        self._by_name: dict[str, list[Fact]] = {}
         self._notebooks: dict[str, str] = {}
         for fact in facts:
             self.add(fact)
@@ -44,24 +56,47 @@ class Record:
     def add(self, fact: Fact) -> None:
         self.facts.append(fact)
         name = getattr(fact, "student", None)
-        (self.of_class if name is None else self._by_name[name]).append(fact)
+        if name is None or (isinstance(fact, Reversal) and not name):
+            self.of_class.append(fact)
+        else:
+            _append(self._by_name, name, fact)
         match fact:
+            case Upload():
+                _append(self.uploads, fact.student, fact)
+            case Replay():
+                self._notebooks[fact.notebook] = fact.work
+            case Status():
+                _append(self.statuses, fact.student.rpartition("_")[2], fact)
+            case Exported():
+                self.exports.append(fact)
             case Checks():
                 if self.checks.executables not in (None, fact.executables):
                     self.modes_changed_at = fact.number
                 self.checks = fact
-            case Deadline():
-                self.deadline = fact
-            case ClassList():
-                self.class_list = fact
-            case Rules():
-                self.rules = fact
-            case Upload():
-                self.uploads.setdefault(fact.student, []).append(fact)
-            case Replay():
-                self._notebooks[fact.notebook] = fact.work
             case Reversal():
                 self.reversed.add(fact.of)
+                if not fact.student:
+                    self._settle()
+            case _ if name is None:
+                self._settle()
+
+    def _settle(self) -> None:
+        """Let the last of each of the class's settings hold that was not taken back."""
+        self.deadline, self.rules, self.late_policy = Deadline(), Rules(""), None
+        for fact in self.of_class:
+            match fact:
+                case _ if fact.number in self.reversed:
+                    pass
+                case Deadline():
+                    self.deadline = fact
+                case ClassList():
+                    self.class_list = fact
+                case GradeSheet():
+                    self.sheet = fact
+                case Rules():
+                    self.rules = fact
+                case LatePolicy():
+                    self.late_policy = fact
 
     def numbered(self, facts: Iterable[Fact], at: str = "") -> list[Fact]:
         """Return facts with the numbers that they get if they are added next."""
@@ -69,7 +104,13 @@ class Record:
 
     def with_facts(self, facts: Iterable[Fact]) -> Record:
         """Return the record as it will be with these facts."""
-        return Record([*self.facts, *self.numbered(facts)])
+        record = copy(self)
+        for name, value in vars(self).items():
+            if isinstance(value, list | dict | set):
+                setattr(record, name, copy(value))
+        for fact in self.numbered(facts):
+            record.add(fact)
+        return record
 
     @property
     def roster(self) -> Roster | None:
@@ -77,7 +118,11 @@ class Record:
 
     @property
     def policy(self) -> Policy:
-        return _policy(self.rules.text)
+        """The last policy file, with the late rule that was set last."""
+        policy, late = _policy(self.rules.text), self.late_policy
+        if late and (policy.late is None or late.number > self.rules.number):
+            return replace(policy, late=late.rule)
+        return policy
 
     def about(self, name: str) -> list[Fact]:
         """Return the facts about a student or group."""
@@ -89,19 +134,25 @@ class Record:
     def last_replay(self, student: str, work: str) -> Replay | None:
         return next(reversed(self.replays(student, work)), None)
 
-    def decisions(self, name: str) -> list[Decision]:
-        """Return the decisions on a student or group that were not taken back."""
+    def in_force(self, name: str, kind: type[_F]) -> list[_F]:
+        """Return the facts of one kind about a student or group that were not taken back."""
         facts = self.about(name)
-        return [f for f in facts if isinstance(f, Decision) and f.number not in self.reversed]
+        return [f for f in facts if isinstance(f, kind) and f.number not in self.reversed]
+
+    def decisions(self, name: str) -> list[Decision]:
+        return self.in_force(name, Decision)
 
     def written_marks(self, name: str) -> list[WrittenMark]:
-        """Return the marks of a student's or group's answers that were not taken back."""
-        facts = self.about(name)
-        return [f for f in facts if isinstance(f, WrittenMark) and f.number not in self.reversed]
+        return self.in_force(name, WrittenMark)
 
     def has_notebook(self, replay: Replay) -> bool:
         """Return whether a replay's executed notebook is still of its work."""
         return bool(replay.notebook) and self._notebooks[replay.notebook] == replay.work
+
+
+def _append(index: dict[str, list[_F]], key: str, fact: _F) -> None:
+    """Give a key a new list, because `with_facts` shares the old one."""
+    index[key] = [*index.get(key, ()), fact]
 
 
 @cache

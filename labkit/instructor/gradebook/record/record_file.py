@@ -19,7 +19,7 @@ from labkit.instructor.gradebook.record.facts import Fact, fact_from_json, fact_
 from labkit.instructor.gradebook.record.record import Record
 
 RECORD_FILE = "record.jsonl"
-_VERSION = 1
+_VERSION = 2
 
 
 class RecordFile:
@@ -29,6 +29,7 @@ class RecordFile:
         self.path = path
         self.record = Record()
         self._read_bytes = self._read_lines = 0
+        self._version = _VERSION
 
     def refresh(self) -> None:
         """Read what was added since the last call. Raises LabkitError and OSError."""
@@ -52,7 +53,8 @@ class RecordFile:
     def _parse(self, line: bytes) -> list[Fact]:
         try:
             entry = json.loads(line)
-            if not self._read_lines and format_version(entry, _VERSION, self.path):
+            if not self._read_lines and (version := format_version(entry, _VERSION, self.path)):
+                self._version = version
                 return []
             facts = [fact_from_json(fields) for fields in entry]
             if facts[0].number == len(self.record.facts) + 1:
@@ -72,9 +74,21 @@ class RecordFile:
         numbered = list(map(fact_to_json, self.record.numbered(facts, now)))
         lines = [numbered] if self._read_bytes else [{"version": _VERSION}, numbered]
         data = "".join(json.dumps(line) + "\n" for line in lines).encode()
-        with open(self.path, "ab", opener=private_opener) as file:
+        if self._version < _VERSION:
+            # An earlier release would take the newer kinds of facts for damage.
+            with self.path.open("r+b") as file:
+                header = file.readline().replace(b"%d" % self._version, b"%d" % _VERSION)
+                os.pwrite(file.fileno(), header, 0)
+            self._version = _VERSION
+        with open(self.path, "ab", buffering=0, opener=private_opener) as file:
             file.truncate(self._read_bytes)  # the rest is a line that was never finished
-            file.write(data)
-            file.flush()
-            os.fsync(file.fileno())
+            try:
+                while data:
+                    data = data[file.write(data) :]
+                os.fsync(file.fileno())
+            except OSError:
+                file.truncate(
+                    self._read_bytes
+                )  # a change that is reported as failed must not count
+                raise
         self.refresh()

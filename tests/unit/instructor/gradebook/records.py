@@ -5,12 +5,12 @@ from dataclasses import fields, replace
 from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.origin import Origin
-from labkit.instructor.gradebook.intake import worksheet_facts
 from labkit.instructor.gradebook.marks.changes import cause_of
 from labkit.instructor.gradebook.marks.decisions import decide
 from labkit.instructor.gradebook.marks.marking import ClassState, Marks
-from labkit.instructor.gradebook.record.facts import Action, ClassList, Replay, Upload
+from labkit.instructor.gradebook.record.facts import Action, Replay, Upload
 from labkit.instructor.gradebook.record.record import Record
+from labkit.instructor.gradebook.sheet_intake import sheet_facts
 
 
 class Book:
@@ -53,8 +53,7 @@ def save(book, *rows, work="files"):
 
 def save_roster(book, roster):
     """Record a roster, and the statuses if it is Moodle's worksheet."""
-    statuses = worksheet_facts(roster, ClassState(book.record).newest, book.record)
-    book.add(ClassList(roster.sheet.text), *statuses)
+    book.add(*sheet_facts(roster, ClassState(book.record).newest, book.record))
 
 
 def mark(book, name, points=None, comment=None):
