@@ -271,9 +271,9 @@ def mark(call: Call) -> None:
         result = cases.clear_mark(directory, name)
     else:
         result = cases.set_mark(directory, name, points[0] if points else None, comment)
-    _conclude(call, directory, result)
     _print_marks(call, directory, name)
     _print(call, f"{len(cases.open_cases(directory))} left to review")
+    _conclude(call, directory, result)
 
 
 def fill(call: Call) -> None:

@@ -330,7 +330,7 @@ def test_an_ordinary_user_can_grade_too(short_tmp: Path) -> None:
     grades = table(short_tmp / "out" / "grades.csv")
     assert (grades["ann"]["status"], grades["ann"]["score"]) == ("ok", "5")
     # Her notebook has none of the exercise's cells, so it may be the wrong file.
-    assert (grades["eve"]["status"], grades["eve"]["undecided"]) == ("killed", "yes")
+    assert (grades["eve"]["status"], bool(grades["eve"]["undecided"])) == ("killed", True)
 
 
 def test_a_cloned_exercise_gets_what_the_student_wrote(exercise: Path, tmp_path: Path) -> None:

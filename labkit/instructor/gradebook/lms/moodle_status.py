@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from contextlib import suppress
+from datetime import datetime
 from functools import cache
 
 DAY_S = 86_400
@@ -78,7 +80,9 @@ def parse_time(text: str) -> str:
     for months in map(_months, _LANGUAGES.split()):
         for word in filter(months.__contains__, words):
             clock = f"{seconds // 3600:02}:{seconds // 60 % 60:02}"
-            return f"{year[0]}-{months[word]:02}-{int(day[0]):02} {clock}"
+            time = f"{year[0]}-{months[word]:02}-{int(day[0]):02} {clock}"
+            with suppress(ValueError):
+                return time if datetime.fromisoformat(time).year > 1970 else ""
     return ""
 
 

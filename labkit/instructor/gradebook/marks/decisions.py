@@ -218,7 +218,7 @@ def parse_points(text: str, maximum: float, limit_name: str = "the exercise's ma
     if text.strip().startswith("+"):
         raise InvalidParameter(
             f"cannot set the mark to {text!r}: points replace the mark, and are not added to it",
-            hint="give the new mark, or give a bonus",
+            hint="give the new mark, or a bonus with labkit gradebook adjust --bonus",
         )
     try:
         points = float(text.replace(",", "."))

@@ -98,14 +98,14 @@ def late_reasons(
     if late.days == 0 or (rule is not None and rule.deducted_by == "platform"):
         return []
     if late.is_unreadable:
-        text = f"labkit cannot tell whether this is late: {late.text}"
+        text = f"cannot tell whether this is late: {late.text}"
         return [ReviewReason(ReasonKind.PENALTY, text, status=late.text)]
     if rule is None:
         text = f"handed in {late.text or 'late'}, and no late rule is set"
         return [ReviewReason(ReasonKind.LATE, text, days=late.days)]
     if late.days is None:
         words = "" if late.text == "late" else f" ({late.text})"
-        text = f"it is late by an unknown number of days{words}"
+        text = f"late by an unknown time{words}"
         return [ReviewReason(ReasonKind.PENALTY, text, days=None)]
     if deducted and not rule.deducted_by and platform in _DEDUCTING_PLATFORMS:
         name = _DEDUCTING_PLATFORMS[platform]

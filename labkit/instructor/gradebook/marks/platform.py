@@ -9,6 +9,7 @@ download brings other files, Moodle has work that we have not seen, and his mark
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import datetime
 
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.instructor.gradebook.lms.moodle_status import parse_time
@@ -42,6 +43,9 @@ class Timeline:
             if work := next((w for w in offered if w not in self._works.values()), ""):
                 self._works[time] = work
         self._adopt_later_download()
+        for status in statuses:
+            if status.time and moment(status) not in self._works and self._was_saved_again(status):
+                self._works[moment(status)] = status.work
 
     @classmethod
     def of(cls, student: Student, record: Record) -> Timeline:
@@ -64,6 +68,13 @@ class Timeline:
                 self._works[moment(self.current)] = upload.work
                 return
 
+    def _was_saved_again(self, status: Status) -> bool:
+        """Return whether known work came again, in files that are as new as this submission."""
+        times = {upload.modified for upload in self._uploads if upload.work == status.work}
+        if len(times) < 2 or not parse_time(status.time):
+            return False
+        return max(times) >= datetime.fromisoformat(moment(status)).timestamp()
+
     @property
     def unlisted(self) -> list[Upload]:
         """The uploads that have no time."""
@@ -72,7 +83,8 @@ class Timeline:
     @property
     def ranks(self) -> dict[str, int]:
         """The place of each work that has a time, from 1."""
-        return {work: self.times.index(time) + 1 for time, work in self._works.items()}
+        places = enumerate(self.times, 1)
+        return {self._works[time]: place for place, time in places if time in self._works}
 
     def work_at(self, status: Status) -> str:
         """Return the work of the submission that a status is about, or "" if we lack it."""

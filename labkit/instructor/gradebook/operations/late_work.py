@@ -52,10 +52,13 @@ def set_term(
 
 def set_deadline(directory: GradeDirectory, due: str, *, preview: bool = False) -> Outcome:
     """Set the deadline, such as "2026-11-03 23:59", in the course's time zone."""
+    try:
+        due = parse_due(due)
+    except ValueError as error:
+        raise InvalidParameter(f"the deadline cannot be {due!r}", hint=str(error)) from None
 
     def make() -> list[Deadline]:
-        timezone = directory.record.deadline.timezone
-        return [deadline_at(parse_due(due), timezone, is_from_course=False)]
+        return [deadline_at(due, directory.record.deadline.timezone, is_from_course=False)]
 
     return write(directory, make, preview=preview)
 

@@ -55,7 +55,7 @@ class ExerciseState:
 
 
 class Term:
-    """The directories of grades in `folder`, by default the course's `grades`. It keeps them open."""
+    """The directories of grades in `folder`, by default the course's `grades`, kept open."""
 
     def __init__(self, course: Course | None, folder: Path | None = None) -> None:
         self.course = course

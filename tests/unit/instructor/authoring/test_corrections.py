@@ -326,7 +326,8 @@ def test_an_undecided_mark_is_undecided_in_every_table(room):
     hand_in_three(room)
     correct(room)
     room.grade()
-    assert [row["undecided"] for row in rows(Path("grades/grades.csv"))] == ["", "yes", ""]
+    reasons = [row["undecided"] for row in rows(Path("grades/grades.csv"))]
+    assert reasons == ["", classroom.review["bo"], ""]
     with zipfile.ZipFile("grades/grades.xlsx") as sheet:
         assert ">undecided<" in sheet.read("xl/sharedStrings.xml").decode()
     assert "not decided yet" in Path("grades/reports/bo.html").read_text()

@@ -185,13 +185,14 @@ def test_a_time_in_utc_is_converted_to_the_zone_of_the_course(classroom):
 
 def test_the_roster_is_stored_and_shows_who_handed_in_nothing(classroom):
     classroom.hand_in("Ada Quill_1_assignsubmission_file")
-    classroom.hand_in("Gil Hart_3_assignsubmission_file")
+    classroom.hand_in("Ada Quill_2_assignsubmission_file")
     classroom.hand_in("Eve_9_assignsubmission_file")
     Path("sheet.csv").write_text(MOODLE.format("", "", ""))
     classroom.grade("--roster", "sheet.csv")
     classroom.grade()
     assert list(classroom.scores) == ["Ada Quill_1", "Ada Quill_2", "Eve_9", "Gil Hart_3"]
-    assert classroom.review == {"Eve_9": "not on the roster"}
+    assert list(classroom.review) == ["Ada Quill_2", "Eve_9"]  # she is late
+    assert classroom.review["Eve_9"] == "not on the roster"
     assert "1 on the roster handed in nothing" in classroom.out
 
 
@@ -200,7 +201,7 @@ def test_the_notebooks_own_seed_counts_unless_one_is_given(classroom):
     classroom.grade()
     assert classroom.scores == {"ada": "5"}
     classroom.grade("--seed", 7)
-    assert "ada: 5 → 3, undecided" in classroom.out
+    assert "ada: 5 → 3 (undecided)" in classroom.out
 
 
 def test_seed_each_lists_default_and_shared_seeds_for_review(classroom):

@@ -15,7 +15,7 @@ from labkit.client.selection import Selection
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.grading.submissions.origin import Origin
 from labkit.instructor.gradebook.cli import main
-from labkit.instructor.gradebook.exports.feedback import feedback_zip
+from labkit.instructor.gradebook.exports.feedback import feedback_zip, plan_feedback
 from labkit.instructor.gradebook.exports.grade_sheet import fill_sheet
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.lms.roster import parse_roster
@@ -271,7 +271,7 @@ def test_the_term_joins_students_whose_numbers_differ_between_assignments():
     second = Book(submitted("moodle", 12, "Ada Quill", score=2.0), roster=renumbered).grades()
     _, table = term_table([GradedExercise("a", first), GradedExercise("b", second)])
     assert table == [
-        ("Ada Quill", "ada@example.edu", "1.5", "–", "1.5"),
+        ("Ada Quill", "ada@example.edu", "1.5", "?", "1.5"),
         ("Ada Quill", "aq@example.edu", "4", "2", "6"),
         ("Gil Hart", "gil@example.edu", "–", "–", "0"),
     ]
@@ -343,7 +343,9 @@ def test_moodle_gets_one_report_for_each_group_under_the_groups_number():
     book = Book(submitted("moodle", 7, "Red"), submitted("moodle", 8, "Blue"), roster=sheet)
 
     def reports():
-        data, _, left_out = feedback_zip(book.grades(), "")
+        plan = plan_feedback(book.grades())
+        data = feedback_zip(plan, "")
+        left_out = [name for names in plan.left_out.values() for name in names]
         return [
             name.split("_")[1] for name in zipfile.ZipFile(io.BytesIO(data)).namelist()
         ], left_out

@@ -56,7 +56,12 @@ def test_mark_prints_the_new_mark_and_what_is_left(grades, gradebook):
         "bo: no mark of 4 (unreadable)",
         "1 left to review",
     ]
-    assert gradebook("mark", "bo", "2") == ["bo: 2 of 4 (marked)", "0 left to review"]
+    assert gradebook("mark", "bo", "2") == [
+        "bo: 2 of 4 (marked)",
+        "0 left to review",
+        "1 mark has changed:",
+        "  bo: no mark → 2",
+    ]
     assert grades.grades()[-1].comment == "Send it again."
 
 
@@ -80,6 +85,8 @@ def test_a_mark_from_before_the_submission_can_be_cleared_or_accepted(
 def test_policy_prints_each_adjusted_mark_and_the_open_cases(grades, gradebook):
     save(grades, result(student="bo", review=[ReviewReason(ReasonKind.OTHER, "a reason")]))
     assert gradebook("policy", write("policy.toml", '[bonus]\n"Ada Quill_1" = 0.5')) == [
+        "1 mark has changed; the late penalty or the bonus has changed:",
+        "  Ada Quill_1: 1.5 → 2",
         "Ada Quill_1: 2 (earned: 1.5, bonus: +0.5)",
         "1 marks adjusted",
         "1 still to review: bo",
@@ -97,12 +104,11 @@ def test_fill_lists_every_change_and_every_student_whom_it_left_unchanged(grades
     gradebook("policy", write("policy.toml", '[bonus]\n"Ada Quill_2" = 1'))
     sheet = write("sheet.csv", MOODLE.format("10.00", "", ""))
     assert gradebook("fill", sheet, "--replace") == [
-        "took who is late or has a draft from sheet.csv",
         "Ada Quill_1: 10.00 replaced by 37.50",
         "Ada Quill_2: 100.00",
         "grades/sheet.filled.csv: 2 marks entered in the column Grade",
         "1 unchanged, handed in nothing: Gil Hart_3",
-        "1 without a row of their own in the sheet: Eve_9",
+        "1 unchanged, have no row of their own in the sheet: Eve_9",
         "1 late: Ada Quill_2 (1 day 2 hours late)",
         "1 above the maximum, which is entered instead: Ada Quill_2",
         "1 still to review: Ada Quill_2",

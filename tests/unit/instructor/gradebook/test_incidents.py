@@ -374,8 +374,8 @@ def test_the_question_of_the_release_and_its_stored_mark_still_count(course):
 
 
 def test_give_0_decides_a_case_whole(course):
-    Path("handed-in/Gil Hart_3_assignsubmission_file").mkdir(parents=True)
-    Path(f"handed-in/Gil Hart_3_assignsubmission_file/{NAME}.ipynb").write_text("a wrong upload")
+    Path("handed-in/Ada Quill_1_assignsubmission_file").mkdir(parents=True)
+    Path(f"handed-in/Ada Quill_1_assignsubmission_file/{NAME}.ipynb").write_text("a wrong upload")
     [row] = grades(course).values()
     with ReviewServer(GradeDirectory(Path("grades"))) as server:
         server.decide({"case": [case_key(row)], "choice": ["zero"]})

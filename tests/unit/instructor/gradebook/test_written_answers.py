@@ -141,7 +141,7 @@ def test_points_with_a_plus_sign_set_no_mark(classroom):
     classroom.hand_in("ada")
     classroom.grade()
     assert classroom.labkit("gradebook", "mark", "grades", "ada", "+2")
-    assert "[bonus]" in classroom.err
+    assert "--bonus" in classroom.err
     assert classroom.scores == {"ada": "5"}
 
 

@@ -43,7 +43,7 @@ def test_a_damaged_or_deleted_line_is_named_and_nothing_is_skipped(path, tmp_pat
 
 
 def test_a_record_of_a_later_release_is_refused(path, tmp_path):
-    path.write_text(json.dumps({"version": 2}) + "\n")
+    path.write_text(json.dumps({"version": 3}) + "\n")
     with pytest.raises(Conflict, match="a later version"):
         GradeDirectory(tmp_path)
 
