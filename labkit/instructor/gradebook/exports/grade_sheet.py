@@ -156,6 +156,12 @@ def _is_same(old: str, new: str) -> bool:
     return bool(_NUMBER.fullmatch(old)) and Decimal(old) == Decimal(new)
 
 
+def assignment_columns(roster: Roster) -> list[str]:
+    """Return the headings of the assignments in Canvas' gradebook. Each can be the `column`."""
+    headings = roster.header if roster.platform == "canvas" else ()
+    return [heading for heading in headings if _ASSIGNMENT.fullmatch(heading)]
+
+
 def _grade_column(roster: Roster, requested: str, titles: Sequence[str]) -> int:
     prefix = f"cannot fill {roster.name}"
     if roster.platform == "moodle":

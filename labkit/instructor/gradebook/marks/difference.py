@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from labkit.instructor.gradebook.marks.grade import Grade
+from labkit.instructor.gradebook.marks.grade import MARKED, Grade
 from labkit.lessons.checks.report import format_points
 
 _STATES = {"final": "", "undecided": " (undecided)", "unmarked": " (an answer is not marked)"}
@@ -65,7 +65,7 @@ def _cause(old: Grade, new: Grade | None) -> str:
         return "the roster has changed"
     if old.basis.work != new.basis.work:
         return "another upload counts" if old.basis.work else "work was handed in"
-    if new.changes and old.changes != new.changes:
+    if new.changes and old.changes != new.changes and new.status != MARKED:
         return new.changes[-1].cause
     known = {reason.key for reason in old.doubts}
     if doubts := [reason for reason in new.doubts if reason.key not in known]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Sequence
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import NotRequired, TypedDict
 
@@ -42,6 +42,16 @@ class _StoredSubmission(TypedDict):
     links: NotRequired[list[str]]
     """The paths of those `files` that are symbolic links."""
     transcript: NotRequired[str]
+
+
+@dataclass(frozen=True)
+class HandedIn:
+    """An upload's files as the student gave them. `transcript` is empty if there was none."""
+
+    label: str
+    notebook: bytes
+    transcript: bytes
+    files: list[Attachment]
 
 
 class Contents:
@@ -87,8 +97,7 @@ class Contents:
             fields["transcript"] = self.put(submission.transcript_data)
         return self.put(json.dumps(fields).encode())
 
-    def submission(self, upload: Upload, exercise: Exercise) -> Submission | None:
-        """Return an upload as today's exercise reads it, or None if its files are not here."""
+    def _stored(self, upload: Upload) -> tuple[_StoredSubmission, HandedIn] | None:
         if not upload.content:
             return None
         try:
@@ -102,6 +111,19 @@ class Contents:
             ]
         except FileNotFoundError:
             return None
+        return fields, HandedIn(fields["label"], data, transcript, files)
+
+    def handed_in(self, upload: Upload) -> HandedIn | None:
+        """Return an upload's files, or None if they are not here."""
+        stored = self._stored(upload)
+        return stored[1] if stored else None
+
+    def submission(self, upload: Upload, exercise: Exercise) -> Submission | None:
+        """Return an upload as today's exercise reads it, or None if its files are not here."""
+        if (stored := self._stored(upload)) is None:
+            return None
+        fields, given = stored
+        data, transcript, files = given.notebook, given.transcript, given.files
         receipt = fields["receipt"]
         notebook = _notebook(data, exercise) if fields["has_notebook"] else None
         return Submission(

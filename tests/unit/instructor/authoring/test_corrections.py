@@ -318,7 +318,8 @@ def test_a_mark_that_was_set_by_hand_stays_and_the_list_says_so(room):
     room.labkit("gradebook", "mark", "grades", "ada", "4.5")
     correct(room)
     room.grade()
-    assert "ada: 4 → 5, and you gave 4.5, undecided until you review it" in room.out
+    assert "ada: 4.5 → 4.5 (undecided)" in room.out
+    assert "the mark was set when the checks gave 4, and they give 5 now" in room.out
     assert (grades()["ada"].score, room.scores["ada"]) == (4.5, "")
 
 
@@ -327,7 +328,7 @@ def test_an_undecided_mark_is_undecided_in_every_table(room):
     correct(room)
     room.grade()
     reasons = [row["undecided"] for row in rows(Path("grades/grades.csv"))]
-    assert reasons == ["", classroom.review["bo"], ""]
+    assert reasons == ["", room.review["bo"], ""]
     with zipfile.ZipFile("grades/grades.xlsx") as sheet:
         assert ">undecided<" in sheet.read("xl/sharedStrings.xml").decode()
     assert "not decided yet" in Path("grades/reports/bo.html").read_text()
