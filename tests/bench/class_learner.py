@@ -43,7 +43,8 @@ class Server:
         }
         with open(self.log, "w") as log:
             self.process = subprocess.Popen(
-                ["labkit", "lab", "--no-browser", f"--port={port}", "--port-retries=0"],
+                ["labkit", "lab", "--no-browser", f"--port={port}", "--port-retries=0",
+                 "--ServerApp.base_url=/"],
                 user=uid, group=uid, extra_groups=[], cwd=home, env=environment,
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log,
             )  # fmt: skip

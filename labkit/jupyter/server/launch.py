@@ -31,6 +31,9 @@ def main(argv: list[str]) -> None:
     if server.log_level == logging.WARNING:
         for app in (server, server.starter_app):
             app.log_level = logging.ERROR
+    if not server.identity_provider.token_generated or not server.identity_provider.token:
+        # Jupyter prints the address at this level only with a token of its own.
+        print(f"labkit: JupyterLab is at {server.connection_url}")
     print("labkit: keep this terminal open. To stop JupyterLab, press Ctrl+C twice.", flush=True)
     server.start()
     _report_running_labs()

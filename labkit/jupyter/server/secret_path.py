@@ -2,7 +2,7 @@
 
 A browser sends a host's cookies to all of its ports, and so to a container that publishes one. It
 sends them only for paths below the cookie's own, though, and that is Jupyter's base URL. So the
-base URL is a secret, and a client learns it only by showing the token.
+base URL is a secret, and a client learns it only from the terminal, or by showing the token.
 """
 
 from __future__ import annotations
@@ -17,20 +17,20 @@ from tornado import web
 
 from labkit.base.environment.real.cipher import stored_key
 
-_LOGIN_SETTINGS = {"base_url", "token", "password", "hashed_password", "identity_provider_class"}
-_LOGIN_VARIABLES = {"JUPYTER_TOKEN", "JUPYTER_TOKEN_FILE", "JUPYTERHUB_SERVICE_PREFIX"}
+_ADDRESS_SETTINGS = {"base_url", "identity_provider_class"}
+"""With one of these, a proxy or a login service depends on the address."""
 _SECRET_PATH = re.compile(r"/labkit-[0-9a-f]{20}/")
 _LOGIN_PAGE = """<!doctype html><html lang="en"><title>JupyterLab</title>
 <p>Open the address that JupyterLab printed when it started. <code>jupyter server list</code>
-prints it again.</p>
-<form><label>Or enter its token: <input name="token" type="password"></label>
-<button>Open JupyterLab</button></form></html>"""
+prints it again.</p>{form}</html>"""
+_FORM = """<form><label>Or enter its token: <input name="token" type="password"></label>
+<button>Open JupyterLab</button></form>"""
 
 
 def choose_secret_path(serverapp: Any) -> None:
-    """Set the base URL, unless the user has configured it or the login. An error is logged."""
-    is_configured = any(_LOGIN_SETTINGS.intersection(keys) for keys in serverapp.config.values())
-    if is_configured or any(map(os.getenv, _LOGIN_VARIABLES)):
+    """Set the base URL, unless the user or a hub has chosen the address. An error is logged."""
+    is_configured = any(_ADDRESS_SETTINGS.intersection(keys) for keys in serverapp.config.values())
+    if is_configured or os.getenv("JUPYTERHUB_SERVICE_PREFIX"):
         return
     runtime = Path(serverapp.runtime_dir)
     try:
@@ -52,12 +52,15 @@ class _OutsideHandler(web.RequestHandler):
     def prepare(self) -> None:
         header = self.request.headers.get("Authorization", "").rpartition(" ")[2]
         token = self.get_query_argument("token", header)
-        if hmac.compare_digest(token.encode(), self.settings["identity_provider"].token.encode()):
+        login = self.settings["identity_provider"]
+        # A server with a password has an empty token.
+        has_token = login.token and hmac.compare_digest(token.encode(), login.token.encode())
+        if has_token or not login.auth_enabled:
             path = (self.request.uri or "").lstrip("/")
             self.redirect(self.settings["base_url"] + path, status=307)
         else:
             self.set_status(403)
-            self.finish(_LOGIN_PAGE)
+            self.finish(_LOGIN_PAGE.format(form=_FORM if login.token else ""))
 
 
 def hide_secret_path(serverapp: Any) -> None:
