@@ -10,8 +10,11 @@ from __future__ import annotations
 
 import posixpath
 import re
+from functools import cached_property
 
 from labkit.base.errors import InvalidParameter
+
+_WILDCARD = re.compile(r"\*\*/|[*?]")
 
 
 def pattern_to_regex(pattern: str, *, deep: bool = True) -> re.Pattern[str]:
@@ -81,11 +84,31 @@ def _translate_char_class(pattern: str, index: int) -> tuple[str, int]:
         index += 1
 
 
+class _Rule:
+    """One pattern. It is compiled only for a path that contains its longest plain text.
+
+    Compiling takes far longer than that search, and a generated file may list 100,000 paths.
+    """
+
+    def __init__(self, pattern: str, *, is_exclusion: bool) -> None:
+        self._pattern, self.is_exclusion = pattern, is_exclusion
+        plain = pattern.partition("[")[0].partition("\\")[0]
+        self.text = max(_WILDCARD.split(plain), key=len)
+        if plain != pattern:  # only a class or an escape can be malformed
+            pattern_to_regex(pattern)
+
+    @cached_property
+    def regex(self) -> re.Pattern[str]:
+        # A match may end at a slash, so it also covers everything below a directory.
+        whole = pattern_to_regex(self._pattern).pattern
+        return re.compile(whole.removesuffix(r"\Z") + r"(?:/|\Z)", re.DOTALL)
+
+
 class IgnoreRules:
     """The rules of one .dockerignore file."""
 
     def __init__(self, text: str) -> None:
-        self._rules: list[tuple[re.Pattern[str], bool]] = []
+        self._rules: list[_Rule] = []
         self._exceptions: list[str] = []
         for line in text.splitlines():
             pattern = line.strip()
@@ -104,9 +127,7 @@ class IgnoreRules:
 
     def add(self, pattern: str, *, negated: bool) -> None:
         """Append a rule, which overrides the earlier ones."""
-        # A match may end at a slash, so it also covers everything below a directory.
-        regex = pattern_to_regex(pattern).pattern.removesuffix(r"\Z") + r"(?:/|\Z)"
-        self._rules.append((re.compile(regex, re.DOTALL), not negated))
+        self._rules.append(_Rule(pattern, is_exclusion=not negated))
         if negated:
             self._exceptions.append(pattern)
 
@@ -122,9 +143,9 @@ class IgnoreRules:
         """Return whether the file or directory at `path` (relative, no leading slash) is
         excluded.
         """
-        for regex, is_exclusion in reversed(self._rules):
-            if regex.match(path):
-                return is_exclusion
+        for rule in reversed(self._rules):
+            if rule.text in path and rule.regex.match(path):
+                return rule.is_exclusion
         return False
 
     def may_contain_exceptions(self, folder: str) -> bool:

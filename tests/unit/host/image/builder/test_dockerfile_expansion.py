@@ -5,11 +5,13 @@ from __future__ import annotations
 import shutil
 import subprocess
 from itertools import product
+from unittest.mock import Mock
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from labkit.base.dockerapi import dockerignore
 from labkit.base.dockerapi.dockerignore import IgnoreRules, pattern_to_regex
 from labkit.base.errors import InvalidParameter
 from labkit.host.image.builder import image_config as words
@@ -126,11 +128,22 @@ def test_dockerignore_rules_exclude_the_expected_paths(
 @settings(max_examples=200, deadline=None)
 @given(st.text(alphabet="*?[]^-\\/a.!#", max_size=20), st.text(alphabet="ab/.", max_size=10))
 def test_any_pattern_matches_or_is_a_syntax_error(pattern: str, path: str) -> None:
+    rules = IgnoreRules("")
     try:
-        IgnoreRules(pattern).excludes(path)
-        pattern_to_regex(pattern, deep=False)
+        rules.add(pattern, negated=False)
     except InvalidParameter:
         return
+    folders = [path[:end] for end in range(len(path) + 1) if path[end : end + 1] in ("", "/")]
+    assert rules.excludes(path) == any(map(pattern_to_regex(pattern).match, folders))
+
+
+def test_a_long_list_compiles_only_the_patterns_that_can_match(monkeypatch) -> None:
+    compiled = Mock(wraps=pattern_to_regex)
+    monkeypatch.setattr(dockerignore, "pattern_to_regex", compiled)
+    rules = IgnoreRules("\n".join(f"**/cache-{number}-*" for number in range(1000)))
+    assert rules.excludes("a/cache-7-b/c")
+    assert not rules.excludes("a/cache")
+    assert compiled.call_count == 1
 
 
 def test_expensive_substitution_patterns_finish_or_are_refused() -> None:
