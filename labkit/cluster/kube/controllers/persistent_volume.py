@@ -15,6 +15,7 @@ from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.controller import NEW, Event
 from labkit.cluster.control.view import IndexOf
+from labkit.cluster.kube.apiserver.unenforceable import field_refusal
 from labkit.cluster.kube.controllers.owners import delete_gracefully, namespace_of
 from labkit.cluster.kube.selectors import matches_node_terms
 from labkit.cluster.kube.volumes import (
@@ -135,12 +136,7 @@ class PersistentVolumeController:
                 "delayed, please verify that the provisioner is running and correctly registered."
             )
             return Outcome((), None, [Event(claim.key, "ExternalProvisioning", message)])
-        why = ""
-        if claim.value["spec"].get("volumeMode") == "Block":
-            why = f"{PROVISIONER} provisions directories, not block devices"
-        elif claim.value["spec"].get("selector"):
-            why = "claim.Spec.Selector is not supported"
-        if why:
+        if why := _unsupported(claim.value["spec"], claim_class):
             return _provisioning_failed(
                 claim, f'failed to provision volume with StorageClass "{name}": {why}'
             )
@@ -201,6 +197,19 @@ class ExternalProvisioner(PersistentVolumeController):
         is_current = obj.value["status"].get("capacity") == capacity
         writes = [] if is_current else [Write(key, {"status": {"capacity": capacity}})]
         return _expand(obj, volume) or Outcome(writes)
+
+
+def _unsupported(claim_spec: Json, claim_class: Json) -> str:
+    """Return why the lab cannot provision the volume that a claim and its class ask for, or ""."""
+    if claim_spec.get("volumeMode") == "Block":
+        return f"{PROVISIONER} provisions directories, not block devices"
+    if claim_spec.get("selector"):
+        return "claim.Spec.Selector is not supported"
+    # The built-in API server refuses these fields, but the upstream one stores them.
+    for name, value in (*claim_spec.items(), *claim_class.items()):
+        if way_on := field_refusal(name, value):
+            return f"{PROVISIONER} does not implement {name}: {way_on}"
+    return ""
 
 
 def _provisioning_failed(claim: Object, message: str) -> Outcome:

@@ -16,6 +16,7 @@ from typing import Any
 from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import InvalidParameter, NotFound, Unavailable, Unsupported
 from labkit.base.types import Json
+from labkit.cluster.kube.apiserver.unenforceable import field_refusal
 from labkit.cluster.kube.kubelet.environment import Lookup
 from labkit.cluster.kube.network_policy import PodPolicyGroup
 from labkit.cluster.kube.volumes import (
@@ -161,6 +162,13 @@ class NodeContext:
             raise Unavailable(f'persistentvolumeclaim "{name}" is not bound to a volume yet')
         if problem := mode_problem(pod, volume["name"], claim["spec"].get("volumeMode")):
             raise InvalidParameter(problem)
+        if way_on := field_refusal(
+            "mountOptions", persistent_volume["spec"].get("mountOptions", ())
+        ):
+            raise Unsupported(
+                f'cannot mount persistentvolumeclaim "{name}": this lab does not implement '
+                f"mountOptions: {way_on}"
+            )
         source = persistent_volume["spec"].get("hostPath") or persistent_volume["spec"].get("local")
         if source is None:
             raise Unsupported(

@@ -178,3 +178,19 @@ def test_an_ephemeral_volume_does_not_take_over_a_claim_of_the_same_name(store):
     assert store.messages("FailedBinding") == [
         "PVC default/p-scratch was not created for pod default/p (pod is not owner)"
     ]
+
+
+@pytest.mark.parametrize(
+    ("claim_fields", "class_fields", "refused"),
+    [
+        ("dataSource: {kind: PersistentVolumeClaim, name: first}", "", "dataSource"),
+        ("", "mountOptions: [ro]", "mountOptions"),
+    ],
+)
+def test_no_volume_is_provisioned_that_would_ignore_a_rule(claim_fields, class_fields, refused):
+    store = Store(ExternalProvisioner("/volumes"))
+    store.create(f"{CLASSES}/folders", f"provisioner: {PROVISIONER}, {class_fields}")
+    annotation = f"annotations: {{volume.kubernetes.io/storage-provisioner: {PROVISIONER}}}"
+    claim(store, f"{FOLDERS}, {claim_fields}", annotation)
+    assert not store.list(VOLUMES)
+    assert f"does not implement {refused}" in "".join(store.messages("ProvisioningFailed"))
