@@ -387,8 +387,8 @@ class UdpProxy:
         self._clients.clear()
 
 
-def port_holder(protocol: str, port: int) -> str:
-    """Return the process that listens on a port, such as `nginx (pid 12)`, or ""."""
+def _listening_sockets(protocol: str, port: int) -> set[str]:
+    """Return the sockets that listen on a port, as the links in /proc/PID/fd name them."""
     inodes = set()
     for name in (f"/proc/net/{protocol}", f"/proc/net/{protocol}6"):
         with contextlib.suppress(OSError), open(name, encoding="ascii") as file:
@@ -398,15 +398,28 @@ def port_holder(protocol: str, port: int) -> str:
                 is_listening = columns[3] == "0A" or protocol == "udp"
                 if is_listening and int(columns[1].rpartition(":")[2], 16) == port:
                     inodes.add(f"socket:[{columns[9]}]")
-    if not inodes:
-        return ""
-    for entry in os.listdir("/proc"):
-        if not entry.isdecimal():
-            continue
-        with contextlib.suppress(OSError):
-            for handle in os.listdir(f"/proc/{entry}/fd"):
-                with contextlib.suppress(OSError):
-                    if os.readlink(f"/proc/{entry}/fd/{handle}") in inodes:
-                        with open(f"/proc/{entry}/comm", encoding="utf-8") as file:
-                            return f"{file.read().strip()} (pid {entry})"
+    return inodes
+
+
+def _has_socket(pid: str, sockets: set[str]) -> bool:
+    with contextlib.suppress(OSError):
+        for handle in os.listdir(f"/proc/{pid}/fd"):
+            with contextlib.suppress(OSError):
+                if os.readlink(f"/proc/{pid}/fd/{handle}") in sockets:
+                    return True
+    return False
+
+
+def is_own_port(protocol: str, port: int) -> bool:
+    """Return whether this process listens on a port."""
+    return _has_socket("self", _listening_sockets(protocol, port))
+
+
+def port_holder(protocol: str, port: int) -> str:
+    """Return the process that listens on a port, such as `nginx (pid 12)`, or ""."""
+    sockets = _listening_sockets(protocol, port)
+    for pid in filter(str.isdecimal, os.listdir("/proc") if sockets else ()):
+        if _has_socket(pid, sockets):
+            with contextlib.suppress(OSError), open(f"/proc/{pid}/comm", encoding="utf-8") as file:
+                return f"{file.read().strip()} (pid {pid})"
     return ""

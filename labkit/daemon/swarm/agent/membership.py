@@ -395,17 +395,20 @@ class Membership:
     async def forward(self, request: web.Request) -> web.StreamResponse:
         """Forward a request to this node's manager. Raises Unavailable if it has none."""
         from labkit.daemon.swarm.agent.forwarding import forward
-        from labkit.daemon.swarm.agent.port_warnings import add_port_warnings
+        from labkit.daemon.swarm.agent.machine_ports import add_port_warnings, refuse_foreign_ports
 
         if not self._record:
             raise no_manager()
         if not self._is_manager:
             raise Unavailable(_WORKER)
         session = self._control.session(self._host.node)
+        publishes = self._host.engine.plumbing is not None  # a hollow node does not
+        if publishes:
+            await refuse_foreign_ports(request, self._commons.mesh_ports)
         response = await forward(request, session, self._host.node)
         if request.path.endswith("/swarm/unlock") and response.status == 200:
             await self._wait_for_manager()
-        if self._host.engine.plumbing is not None:  # a hollow node publishes nothing
+        if publishes:
             await add_port_warnings(request, response, session, self._commons.mesh_ports)
         return response
 

@@ -8,8 +8,9 @@ import logging
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from labkit.base.errors import Conflict
 from labkit.base.lab.machine_ports import MACHINE_PORTS
-from labkit.host.network.proxy import check_port, publish_port
+from labkit.host.network.proxy import check_port, is_own_port, port_holder, publish_port
 
 if TYPE_CHECKING:
     from labkit.host.network.bridge_driver import BridgeDriver
@@ -54,7 +55,26 @@ class MeshPorts:
 
     async def check(self, ports: Iterable[Port]) -> list[str]:
         """Return a warning for each of a new service's ports that the machine refuses."""
-        warnings = []
+        return [
+            _warning(port, error, gets_spare=await MACHINE_PORTS.gets_spare(port))
+            for port, error in (await self._errors(ports)).items()
+        ]
+
+    async def require_no_stranger(self, ports: Iterable[Port]) -> None:
+        """Raise Conflict if a port that no service has yet would lead to another program."""
+        for port, error in (await self._errors(set(ports) - set(self._refused))).items():
+            is_taken = error.errno == errno.EADDRINUSE and not is_own_port(*port)
+            if is_taken and not await MACHINE_PORTS.gets_spare(port):
+                protocol, number = port
+                raise Conflict(
+                    f"cannot publish port {number}/{protocol}: "
+                    f"{port_holder(*port) or 'another program'} uses it on this machine",
+                    hint="publish another port, or stop that program",
+                )
+
+    async def _errors(self, ports: Iterable[Port]) -> dict[Port, OSError]:
+        """Return the reason for each port that is not open, and cannot be opened now."""
+        errors = {}
         async with self._lock:
             new_ports = sorted(set(ports) - set(self._open))
             await MACHINE_PORTS.request(new_ports)
@@ -62,9 +82,8 @@ class MeshPorts:
                 try:
                     check_port(*port)
                 except OSError as error:
-                    gets_spare = await MACHINE_PORTS.gets_spare(port)
-                    warnings.append(_warning(port, error, gets_spare=gets_spare))
-        return warnings
+                    errors[port] = error
+        return errors
 
     async def _open_proxy(self, port: Port) -> None:
         node, plumbing = next(

@@ -1,12 +1,15 @@
 """Services of a swarm on the machine's own ports, which may be somebody else's."""
 
+import asyncio
 import errno
 import os
+import socket
 from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
 
+from labkit.base.errors import Conflict
 from labkit.base.lab import machine_ports
 from labkit.daemon.swarm.network import mesh_ports
 from labkit.host.network import proxy
@@ -61,3 +64,22 @@ async def test_a_refused_port_is_reported_with_the_kernels_reason(monkeypatch, c
     assert cause in warning
     await ports.hold("lab", object(), [("tcp", 80)])
     assert ports.warnings() == [warning]
+
+
+async def test_a_port_on_which_another_program_answers_is_refused(monkeypatch):
+    monkeypatch.delenv("LABKIT_PUBLISH_ON", raising=False)
+    ports = mesh_ports.MeshPorts()
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        port = ("tcp", listener.getsockname()[1])
+        await ports.require_no_stranger([port])  # as for a container of this lab
+        other = await asyncio.create_subprocess_exec(
+            "cat", stdin=asyncio.subprocess.PIPE, pass_fds=[listener.fileno()]
+        )
+    try:
+        with pytest.raises(Conflict, match=rf"port {port[1]}/tcp: cat \(pid {other.pid}\) uses it"):
+            await ports.require_no_stranger([port])
+        await ports.hold("lab", object(), [port])
+        await ports.require_no_stranger([port])  # a service that has it can still be updated
+    finally:
+        other.kill()
+        await other.communicate()
