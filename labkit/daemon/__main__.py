@@ -23,6 +23,7 @@ from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.lab.lab_state import REFUSAL, REPAIR_LOG
 from labkit.base.lab.paths import LabPaths
 from labkit.base.lab.start_options import inherited_start_options
+from labkit.base.linux.descriptors import raise_open_files_limit
 from labkit.base.linux.privileges import is_administrator
 from labkit.base.variables import ENVIRONMENT, replace_environment  # noqa: TID251 - they are the settings of this process
 from labkit.daemon.common import daemonize, sockets
@@ -44,6 +45,7 @@ def main(argv: Sequence[str] | None = None) -> int:
 
     # The signal mask is inherited from the starting thread, which may have blocked SIGTERM.
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
+    raise_open_files_limit()
     options = parse(sys.argv[1:] if argv is None else argv)
     paths = LabPaths.from_environment()  # noqa: TID251 - an entrance
     report = daemonize.detach(wanted=options.detach)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import select
 import signal
 import subprocess
 import sys
@@ -12,6 +11,7 @@ from pathlib import Path
 from typing import IO, NamedTuple
 
 from labkit.base.errors import SystemFailure
+from labkit.base.linux.descriptors import wait_readable
 from labkit.base.linux.syscalls import pidfd_open, pidfd_send_signal
 from labkit.base.variables import ENVIRONMENT
 from labkit.daemon.controlplane.directory import ClusterDirectory
@@ -99,7 +99,7 @@ def reap(pid: int) -> None:
 
 def read_startup_result(said: IO[bytes]) -> bytes | None:
     """Return a process's startup result, or None on timeout."""
-    if not select.select([said], [], [], START_S)[0]:
+    if not wait_readable(said.fileno(), START_S):
         return None
     return said.read()
 
@@ -126,7 +126,7 @@ def end_process(folder: ClusterDirectory) -> None:
             # Check again with the pidfd open: the PID may have been reused.
             if folder.holder() == holder:
                 pidfd_send_signal(handle, number)
-                if select.select([handle], [], [], _STOP_S)[0]:
+                if wait_readable(handle, _STOP_S):
                     return
         finally:
             os.close(handle)

@@ -8,7 +8,6 @@ import json
 import mmap
 import os
 import re
-import resource
 import select
 import shutil
 import socket
@@ -23,6 +22,7 @@ from labkit.base.errors import LabkitError, SystemFailure, Unsupported
 from labkit.base.lab.lab_state import ASKED, DISK
 from labkit.base.lab.paths import LabPaths
 from labkit.base.linux.available_memory import available_bytes
+from labkit.base.linux.descriptors import raise_open_files_limit
 from labkit.base.linux.syscalls import is_in_memory, memfd_create, pidfd_open
 from labkit.base.network.address_ranges import userspace_subnet
 from labkit.base.packages.uml_installation import installation_advice
@@ -136,8 +136,7 @@ def start(
         program, filter(None, candidates), available_bytes()
     )
     # Each connection uses a descriptor of this process, each open host file one of the kernel's.
-    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
+    raise_open_files_limit()
     with contextlib.ExitStack() as cleanup:
         disk = cleanup.enter_context(_open_disk(paths.home / DISK))
         if is_packaged and memory_directory:

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import select
 import signal
 import socket
 import subprocess
@@ -20,6 +19,7 @@ from typing import IO, TYPE_CHECKING
 
 from labkit.base.errors import SystemFailure, Unavailable
 from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.descriptors import wait_readable
 from labkit.base.linux.syscalls import pidfd_open, pidfd_send_signal
 from labkit.host.isolation import idmap
 from labkit.host.isolation.cgroups.processes import kill_all
@@ -221,7 +221,7 @@ def stop_anchor(paths: LabPaths, node: str = "default", *, timeout_s: float = 5.
             try:
                 if _running_pid(paths, node) == pid:
                     pidfd_send_signal(pidfd, signal.SIGKILL)
-                if not select.select([pidfd], [], [], timeout_s)[0]:
+                if not wait_readable(pidfd, timeout_s):
                     raise SystemFailure(f"lab host {node} (process {pid}) did not exit")
             finally:
                 os.close(pidfd)

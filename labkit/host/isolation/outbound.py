@@ -10,7 +10,6 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import select
 import shutil
 import signal
 import subprocess
@@ -20,6 +19,7 @@ from ipaddress import IPv4Network
 from pathlib import Path
 
 from labkit.base.lab.paths import LabPaths
+from labkit.base.linux.descriptors import wait_readable
 from labkit.base.linux.syscalls import pidfd_open, pidfd_send_signal
 from labkit.base.network.address_ranges import userspace_subnet
 from labkit.base.polling import wait_until
@@ -187,7 +187,7 @@ def stop_outbound(paths: LabPaths, node: str) -> None:
         try:
             if read_process_record(path) is not None:
                 pidfd_send_signal(pidfd, signal.SIGKILL)
-                select.select([pidfd], [], [], _EXIT_TIMEOUT_S)
+                wait_readable(pidfd, _EXIT_TIMEOUT_S)
                 # The tap device may briefly outlive the process: pasta's helpers share its
                 # descriptors.
                 wait_until(

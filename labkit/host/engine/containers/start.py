@@ -90,7 +90,7 @@ class ContainerStarter:
         started_ns = time.monotonic_ns()
         try:
             shim = await self._start_process(container)
-        except LabkitError as error:
+        except Exception as error:  # also after a fault of ours, nobody may be left waiting
             await self._record_start_failure(container, error)
             raise
         container.shim = shim
@@ -189,12 +189,13 @@ class ContainerStarter:
                 raise
         return shim
 
-    async def _record_start_failure(self, container: Container, error: LabkitError) -> None:
+    async def _record_start_failure(self, container: Container, error: Exception) -> None:
         """Record a failed start, and remove the container if it has AutoRemove."""
-        code = exit_code_of_failure(error.message)
+        message = error.message if isinstance(error, LabkitError) else str(error)
+        code = exit_code_of_failure(message)
         state = container.state.changed(
             exit_code=code,
-            error=error.message,
+            error=message,
             pid=0,
             finished_at_ns=container.state.finished_at_ns,
         )

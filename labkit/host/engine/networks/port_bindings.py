@@ -350,6 +350,11 @@ class Publisher:
                 "listen on ports 1024 and above",
                 hint="publish a higher port, for example -p 8080:80",
             )
+        if error.errno == errno.EMFILE:
+            return SystemFailure(
+                f"cannot publish port {row['host_port']}: the lab has too many open files",
+                hint="publish fewer ports, or raise `ulimit -Hn` and start the lab again",
+            )
         reason = (error.strerror or str(error)).lower()
         return SystemFailure(
             "failed to bind host port for "

@@ -48,6 +48,8 @@ from labkit.host.network.netlink.sockets import Address, Message, NetlinkError
 
 TABLE = "labkit"
 _FAMILY = "inet"
+_ENTRIES_PER_COMMIT = 200
+"""A transaction is one datagram, which must fit the socket's buffers, as must an error for each."""
 _NFPROTO_V4, _NFPROTO_V6 = b"\x02", b"\x0a"
 PROTOCOLS = {"tcp": 6, "udp": 17, "sctp": 132}
 
@@ -285,6 +287,11 @@ def _port_element(rule: PortRule) -> tuple[str, list[Element]]:
     return f"ports_at{version}", [Element(key(rule.host.packed, protocol, port), data)]
 
 
+def _batches(entries: list[tuple[str, list[Element]]]) -> list[list[tuple[str, list[Element]]]]:
+    starts = range(0, len(entries), _ENTRIES_PER_COMMIT)
+    return [entries[start : start + _ENTRIES_PER_COMMIT] for start in starts]
+
+
 class Rules:
     """The nftables table of one lab host. Call its methods on the worker, in its namespace."""
 
@@ -295,14 +302,17 @@ class Rules:
         self._handle.close()
 
     def reset(self, networks: Iterable[BridgeRules], ports: Iterable[PortRule]) -> None:
-        """Rebuild the table with these networks and ports atomically, keeping open connections."""
+        """Rebuild the table with these networks and ports, keeping open connections."""
         # Deleting a missing table would fail the transaction, so add it first.
         messages = [add_table(_FAMILY, TABLE), delete_table(_FAMILY, TABLE)]
         messages += base_messages(prepare_match(LOCAL_DESTINATION))
         for network in networks:
             messages += self._element_messages(add_elements, _bridge_elements(network))
-        messages += self._element_messages(add_elements, [_port_element(port) for port in ports])
-        commit(self._handle, messages)
+        entries = [_port_element(port) for port in ports]
+        first, *others = _batches(entries) or [[]]
+        commit(self._handle, messages + self._element_messages(add_elements, first))
+        for batch in others:
+            commit(self._handle, self._element_messages(add_elements, batch))
 
     def forward_to_machine(self, address: ipaddress.IPv4Address, port: int | None = None) -> None:
         """Forward containers' traffic for unused lab host ports to `address` on the machine.
@@ -329,14 +339,20 @@ class Rules:
         self._remove(_bridge_elements(network))
 
     def add_ports(self, ports: Iterable[PortRule]) -> None:
-        """Publish ports."""
-        entries = [_port_element(port) for port in ports]
-        if entries:
-            commit(self._handle, self._element_messages(add_elements, entries))
+        """Publish all of these ports, or none."""
+        batches = _batches([_port_element(port) for port in ports])
+        for count, batch in enumerate(batches):
+            try:
+                commit(self._handle, self._element_messages(add_elements, batch))
+            except NetlinkError:
+                for added in batches[:count]:
+                    self._remove(added)
+                raise
 
     def remove_ports(self, ports: Iterable[PortRule]) -> None:
         """Unpublish ports, ignoring those that are already gone."""
-        self._remove([_port_element(port) for port in ports])
+        for batch in _batches([_port_element(port) for port in ports]):
+            self._remove(batch)
 
     def _remove(self, entries: list[tuple[str, list[Element]]]) -> None:
         if not entries:

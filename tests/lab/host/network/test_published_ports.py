@@ -5,10 +5,14 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
+from unittest.mock import Mock
 
 import pytest
 
+from labkit.base.dockerapi.port_limit import PUBLISHED_PORTS_MAX
 from labkit.base.errors import InvalidParameter, SystemFailure
+from labkit.base.linux.descriptors import raise_open_files_limit
+from labkit.host.network.firewall.rules import Rules
 from labkit.host.network.namespaces import open_namespace
 from tests.lab.host.network.network_lab import NetworkLab
 
@@ -178,3 +182,24 @@ async def test_a_published_port_survives_a_move_to_another_network(lab: NetworkL
     await lab.connect("bridge", "web")
     await lab.disconnect("shop", "web")
     assert await get("127.0.0.1", await port_of(lab, "web")) == "hello\n"
+
+
+@pytest.mark.release
+async def test_as_many_ports_as_the_limit_allows_are_published(lab: NetworkLab) -> None:
+    raise_open_files_limit()
+    numbers = range(10_000, 10_000 + PUBLISHED_PORTS_MAX)
+    ports = [("80/tcp", str(number)) for number in numbers]
+    for _ in range(2):  # the first container's rules and sockets are gone
+        await lab.start("web", *WEB, HostConfig=bindings(*ports, ip="127.0.0.1"))
+        for number in (numbers[0], numbers[-1]):
+            assert await get("127.0.0.1", number) == "hello\n"
+        await lab.engine.containers.remove("web", force=True)
+
+
+async def test_an_unforeseen_failure_of_a_start_still_removes_the_container(
+    lab: NetworkLab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Rules, "add_ports", Mock(side_effect=OSError(90, "Message too long")))
+    with pytest.raises(OSError, match="Message too long"):
+        await lab.start("web", HostConfig={"AutoRemove": True, **bindings(("80/tcp", "0"))})
+    assert not lab.engine.table.by_id
