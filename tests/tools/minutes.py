@@ -21,7 +21,7 @@ from labkit.practice.project.files import files_of
 from labkit.records.course.course_config import PROJECT, load_course
 from labkit.records.course.course_directory import course_files
 from labkit.records.course.files import chapter_document, chapter_path
-from labkit.records.course.markup import OPTIONAL, is_on_route, source_of
+from labkit.records.course.markup import is_on_route, source_of
 from labkit.records.course.notebook_file import read_notebook
 
 from . import incidents
@@ -113,7 +113,7 @@ def exercise_estimate(folder):
     for cell in read_notebook(folder / "solution.ipynb").cells:
         heading = None if cell.is_code else re.search(r"(?m)^## (.*)", cell.source)
         if heading:
-            is_optional = OPTIONAL in heading[1]
+            is_optional = "(optional)" in heading[1]
         if is_optional or cell.id.endswith("-variants"):
             continue
         if solver := incidents.SOLVER.search(cell.source):

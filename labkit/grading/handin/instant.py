@@ -45,7 +45,6 @@ from labkit.lessons.recording.exercise_recorder import notebook_file
 from labkit.records.course.answers import answers_for
 from labkit.records.course.editions import Editions, edition_folder
 from labkit.records.course.exercise_settings import read_exercise_settings
-from labkit.records.course.markup import OPTIONAL
 from labkit.records.grader_mode import is_grading
 from labkit.views.common.style import as_code, with_style
 
@@ -111,7 +110,7 @@ def check(
         scores = {r.check.name: None if r.is_unavailable_stage else r.score for r in report.results}
         points = {definition.name: definition.points for definition in _visible_checks(folder)}
         record_checks(Path(), folder.name, scores, points)
-        results = tuple(result for result in report.results if OPTIONAL not in result.check.title)
+        results = tuple(result for result in report.results if not result.check.is_optional)
         if all(result.check.stage is None for result in report.results):
             required = replace(report, results=results or report.results)
             record_mark(Path(), folder.name, "required", required.score, required.max_score)

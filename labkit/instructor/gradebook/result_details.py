@@ -20,10 +20,10 @@ from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills.variants import find_offer
 from labkit.records.course.incident_question import incident_cells
 from labkit.records.course.notebook_file import Notebook
+from labkit.records.course.upgrade_marks import levels_by_cell
 
 _MAX_CODE = 20_000
 _HEADING = re.compile(r"(?m)^## +(.+)")
-_LEVEL = re.compile(r"Level (\d+)\b")
 _MAX_ANSWER = 8000
 
 
@@ -75,9 +75,13 @@ def answered_levels(exercise: Exercise, submitted: Notebook) -> list[AnsweredLev
     """
     levels = [AnsweredLevel(title="", answer="", checks=[])]
     level_of: dict[str, AnsweredLevel] = {}  # by a cell's grade ID, or else its text
-    for cell in exercise.editions(submitted)[0].cells:
+    edition = exercise.editions(submitted)[0]
+    numbers, numbered = levels_by_cell(edition.document), {}
+    for cell in edition.cells:
         if not cell.is_code and (headings := _HEADING.findall(cell.source)):
             levels.append(AnsweredLevel(title=headings[-1].strip(), answer="", checks=[]))
+        if cell.id in numbers:
+            numbered[numbers[cell.id]] = levels[-1]
         if cell.grade_id or not cell.is_code:
             level_of.setdefault(cell.grade_id or cell.normal, levels[-1])
     own_code, level = set(exercise.own_code(submitted)), levels[0]
@@ -85,7 +89,6 @@ def answered_levels(exercise: Exercise, submitted: Notebook) -> list[AnsweredLev
         level = level_of.get(cell.grade_id or cell.normal, level)
         if cell.is_code and cell.normal in own_code:
             level["answer"] = f"{level['answer']}\n\n{cell.normal}".lstrip()[:_MAX_ANSWER]
-    numbered = {int(match[1]): each for each in levels if (match := _LEVEL.match(each["title"]))}
     for check in exercise.checks:
         if owner := level_of.get(check.cell) or numbered.get(check.level or 0):
             owner["checks"].append(check.name)

@@ -15,7 +15,7 @@ from labkit.commands.compose_file.nodes import ComposeFileError, Source
 from labkit.jupyter.editing import compose, dockerfile, manifest
 from labkit.jupyter.editing.outline import locate
 from labkit.jupyter.editing.results import Completions, Problem, Suggestion, matching
-from labkit.lessons.outline.lesson import BLANK
+from labkit.records.course.markup import BLANK
 from labkit.records.course.writefile_cell import parse_writefile, split_command
 
 _MAX_CHARACTERS = 200_000

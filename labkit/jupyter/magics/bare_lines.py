@@ -9,7 +9,7 @@ import tokenize
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from labkit.lessons.cells.pipeline import Slot, Stage
+from labkit.lessons.cells.pipeline import Slot, Stage, pipeline_of
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
@@ -21,7 +21,6 @@ _COMMAND = re.compile(
 _EVAL = re.compile(r'\s*eval +"?(\$\(|`)')
 _CELL_MAGIC = re.compile(r"(\s*#.*\n)*\s*%%")  # a task's label may stand above it
 _ABOVE_CELL_MAGIC = re.compile(r"(?:\s*#.*\n)+\s*(?=%%\w)")
-_TUTOR_MARK = re.compile(r"^\s*#(\|| Task \d\d\.)", re.MULTILINE)
 _SHELL_LOOP = re.compile(
     r"^(?:for \w+ in|while|until) .*(?:;|\n) *do\b(?:.*\bdone|(?s:.*?)^done)\b.*", re.MULTILINE
 )
@@ -40,8 +39,9 @@ class BareLines(Stage):
         if re.fullmatch(r"%%\w+ +(--help|-h)\s*", "".join(lines)):
             return [*lines, "\n"]  # IPython refuses a cell magic without a body
         # IPython accepts a cell magic only in the first line, where `# YOUR CODE HERE` stands.
+        # A chapter's tutor first reads the comments, and then removes them itself.
         comments = _ABOVE_CELL_MAGIC.match("".join(lines))
-        if comments and not self._is_for_tutor(comments[0]):
+        if comments and not pipeline_of(self._shell).has(Slot.CHAPTER):
             return comments.string[comments.end() :].splitlines(keepends=True)
         if not self._shell.automagic or _CELL_MAGIC.match("".join(lines)):
             return lines
@@ -60,14 +60,6 @@ class BareLines(Stage):
                 result.append(line)
                 python.append(line)
         return result
-
-    def _is_for_tutor(self, comments: str) -> bool:
-        """Return whether a tutor will read a task's label or a `#|` mark, and then remove it."""
-        if not _TUTOR_MARK.search(comments):
-            return False
-        from labkit.lessons.tutor.guide import guide_of
-
-        return guide_of(self._shell) is not None
 
     def _missing_escape(self, line: str) -> str:
         if _EVAL.match(line):

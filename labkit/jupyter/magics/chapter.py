@@ -91,12 +91,13 @@ def _has_objects(number: str, paths: LabPaths) -> bool:
 
 
 def _other_engines_note(number: str) -> str:
-    from labkit.lessons.outline.lesson import other_engines_note
+    from labkit.lessons.outline.lesson import read_lesson
     from labkit.records.course.files import chapter_document
 
     note = ""
     with contextlib.suppress(LabkitError):  # an author's own notebook may use any number
-        note = other_engines_note(chapter_document(number))
+        parts = read_lesson(number, chapter_document(number)).parts
+        note = " ".join(part.other_engines for part in parts if part.other_engines)
     return note or "It changes only what it creates there."
 
 

@@ -69,7 +69,7 @@ _TEXT = """
     Does the file outlast its container?
     - yes
     - no
-%%outcome: Python whose last line is the choice that came true
+%%outcome: Python whose last line names the choice that came true
     %%outcome
     'yes' if files else 'no'
 %%why: a question on a cause, with feedback below each choice

@@ -1,6 +1,6 @@
 """The data that JupyterLab needs to open a notebook of a course copy, without a kernel.
 
-That is the cells as the course gave them, the questions, and the cells that were deleted.
+That is the cells as the course gave them, their marks, and the cells that were deleted.
 """
 
 from __future__ import annotations
@@ -14,7 +14,6 @@ from labkit.base.files.stored_file import locked, replace_file
 from labkit.lessons.copy.cell_merge import digest
 from labkit.lessons.copy.learner_copy import given_cells
 from labkit.lessons.outline.lesson import Lesson, read_lesson
-from labkit.lessons.progress.rewording import chosen_among
 from labkit.lessons.progress.store import store_judged_choice, store_prediction, stored_predictions
 from labkit.lessons.tutor.predictions import Question
 from labkit.lessons.tutor.questions import question_of
@@ -25,6 +24,7 @@ from labkit.records.course.course_copy import STATE, copy_around
 from labkit.records.course.course_directory import course_of
 from labkit.records.course.markup import source_of
 from labkit.records.course.notebook_file import read_document
+from labkit.records.course.upgrade_marks import levels_by_cell
 
 
 class DeletedCell(NamedTuple):
@@ -43,21 +43,27 @@ def describe_notebook(path: Path) -> dict[str, Any] | None:
     copy, name = _locate(path)
     with answers_of_copy(copy):
         predictions = stored_predictions()
-    lesson = _lesson(copy, name)
+    lesson, given = _lesson(copy, name), given_cells(copy, name)
     questions = [
         {
             "id": cell_id,
             "text": question.question,
             "choices": question.choices,
-            "chosen": chosen_among(question.choices, question.key, predictions.get(question.key)),
+            "chosen": question.names.chosen(predictions.get(question.key)),
             "verdicts": question.verdicts or None,
         }
         for cell_id, question in _questions(lesson).items()
     ]
     return {
         "is_chapter": name.startswith("notebooks/"),
-        "given": [{**cell, "source": source_of(cell)} for cell in given_cells(copy, name)],
+        "given": [{**cell, "source": source_of(cell)} for cell in given],
         "questions": questions,
+        "tasks": {
+            step.id: {"caption": step.caption, "edited_file": step.edited_file}
+            for step in lesson.steps
+            if step.task
+        },
+        "levels": levels_by_cell({"cells": given}),
         "deciding_cells": _deciding_cells(lesson),
         "view_steps": [step.id for step in lesson.steps if step.actions and step.gap is None],
         "deleted": [cell._asdict() for cell in _read_deleted(_deleted_file(path))],
@@ -72,7 +78,7 @@ def answer_question(path: Path, cell_id: str, choice: str) -> None:
         raise NotFound(f"{name} has no question with that answer", hint="open the notebook again")
     store = store_judged_choice if question.verdicts else store_prediction
     with answers_of_copy(copy):
-        store(question.key, choice)
+        store(question.key, question.names.name_of(choice))
 
 
 def keep_deleted(path: Path, cell: DeletedCell) -> None:

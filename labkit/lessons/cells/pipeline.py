@@ -157,6 +157,10 @@ class Pipeline:
         for slot in slots:
             self._stages.pop(slot, None)
 
+    def has(self, slot: Slot) -> bool:
+        """Return whether a slot has a stage."""
+        return slot in self._stages
+
     def stage(self, kind: type[_S]) -> _S:
         """Return the stage of a class. Raises KeyError."""
         stage = self._stages[kind.slot]

@@ -40,6 +40,7 @@ from labkit.lessons.checks.state.errors import UNANSWERED, Missing, NotGradableH
 from labkit.lessons.checks.state.lab_view import obstacle_of
 from labkit.lessons.checks.state.waiting import CheckWait
 from labkit.records.course.upgrade_imports import upgrade_file
+from labkit.records.course.upgrade_marks import is_optional_by_title, level_in_title
 
 State = Literal["passed", "partial", "failed", "broken", "ungradable", "skipped"]
 Outcome = Literal["met", "unmet", "not judged", "not checked"]
@@ -206,6 +207,8 @@ class Check:
     is_gate: bool = False
     hints_for: Callable[[Any], Sequence[str]] | None = None
     """A function of the world that replaces `hints`, if they depend on the student's seed."""
+    stated_level: int | None = None
+    is_stated_optional: bool = False
 
     @property
     def has_hints(self) -> bool:
@@ -219,9 +222,13 @@ class Check:
 
     @property
     def level(self) -> int | None:
-        """The number N if its title begins with `Level N`, for `%check --level N`."""
-        match = re.match(r"Level (\d+)\b", self.title)
-        return int(match[1]) if match else None
+        """The exercise's level that it judges, for `%check --level N`."""
+        return level_in_title(self.title) if self.stated_level is None else self.stated_level
+
+    @property
+    def is_optional(self) -> bool:
+        """Whether the exercise can be finished without it. It keeps its points."""
+        return self.is_stated_optional or is_optional_by_title(self.title)
 
 
 class CheckOptions(TypedDict, total=False):
@@ -282,6 +289,8 @@ def check(
     out_of: float | None = None,
     wait_s: float = 0.0,
     stop: bool = False,
+    level: int | None = None,
+    optional: bool = False,
 ) -> Callable[[_F], _F]:
     """Mark a function in a checks.py as a check. `Check` describes the parameters."""
     if points <= 0:
@@ -290,6 +299,8 @@ def check(
         raise InvalidParameter(f"out_of of the check {title!r} must be a positive number")
     if not 0 <= wait_s < math.inf:
         raise InvalidParameter(f"wait_s of the check {title!r} must be zero or more seconds")
+    if level is not None and (type(level) is not int or level < 0):
+        raise InvalidParameter(f"level of the check {title!r} must be a whole number")
     hints_for = hint if callable(hint) else None
     hints = () if callable(hint) else (hint,) if isinstance(hint, str) else tuple(hint)
 
@@ -298,7 +309,9 @@ def check(
         definition = Check(
             name, function, title, float(points), hints, hidden, cell or name, out_of, wait_s, stop
         )
-        definition = replace(definition, hints_for=hints_for)
+        definition = replace(
+            definition, hints_for=hints_for, stated_level=level, is_stated_optional=optional
+        )
         setattr(function, _MARK, definition)
         if (declared := _DECLARED.get()) is not None:
             declared.append(definition)

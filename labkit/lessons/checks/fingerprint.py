@@ -24,6 +24,8 @@ from labkit.records.course.judged_by import JudgedBy
 from labkit.records.course.notebook_file import cells_as_stored
 from labkit.records.course.upgrade_imports import fingerprinted
 
+_NOT_FOR_MARKS = ("hint", "level", "optional")
+
 
 def graded_content(path: Path) -> bytes:
     """Return the part of a file that can affect marks, for its exercise's digest."""
@@ -116,7 +118,7 @@ def _without_check_hints(tree: ast.Module) -> ast.Module:
             case ast.Module() | ast.FunctionDef() | ast.ClassDef() if ast.get_docstring(node):
                 del node.body[0]
             case ast.Call(ast.Name("check")):
-                node.keywords = [keyword for keyword in node.keywords if keyword.arg != "hint"]
+                node.keywords = [each for each in node.keywords if each.arg not in _NOT_FOR_MARKS]
     return tree
 
 

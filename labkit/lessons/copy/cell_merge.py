@@ -13,13 +13,12 @@ import textwrap
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from labkit.lessons.outline.lesson import BLANK
-from labkit.records.course.markup import source_of
+from labkit.records.course.markup import BLANK, level_of, source_of, tags_of
 from labkit.records.course.writefile_cell import parse_writefile
 
 _COURSE_METADATA = ("labkit", "jupyter", "nbgrader")
 _MAX_TEXT_AROUND_GAP = 1500
-_TASK_LABEL = re.compile(r"^# Task .*\n", re.MULTILINE)
+_CAPTION = re.compile(r"# .*\n")
 _Cell = Mapping[str, Any]
 _Cells = Mapping[str, str]
 
@@ -58,11 +57,11 @@ def _refilled(filled: str, original: str, template: str) -> str:
     before, blank, after = template.partition(BLANK)
     if not blank:
         return ""
-    if _TASK_LABEL.fullmatch(before) and not after:
+    if _CAPTION.fullmatch(before) and not after:
         # The whole cell is now the answer, so that includes the text around its earlier gap.
-        answer = _TASK_LABEL.sub("", filled)
+        answer = _without_caption(filled, original, before)
         written = parse_writefile(answer)
-        if written and not written.appends and f": edit {written.name}" in before:
+        if written and not written.appends and written.name in re.findall(r"[\w./-]*\w", before):
             return ""  # it would replace a file that the chapter now provides
         return before + answer
     for text in dict.fromkeys((filled, filled.rstrip())):
@@ -73,6 +72,17 @@ def _refilled(filled: str, original: str, template: str) -> str:
                 if _hash({"source": text[:start] + BLANK + text[end:]}) == original:
                     return before + text[start:end] + after
     return filled if filled.startswith(before) and filled.endswith(after) else ""
+
+
+def _without_caption(filled: str, original: str, caption: str) -> str:
+    """Return a filled cell without the caption that it was given, which may have other words."""
+    lines = filled.splitlines(keepends=True)
+    for index, line in enumerate(lines):
+        was_given = _hash({"source": "".join(lines[: index + 1]) + BLANK}) == original
+        has_same_label = line.partition(":")[0].rstrip() == caption.partition(":")[0].rstrip()
+        if _CAPTION.fullmatch(line) and (was_given or has_same_label):
+            return "".join(lines[:index] + lines[index + 1 :])
+    return filled
 
 
 def _as_note(cell: _Cell, subject: str) -> _Cell:
@@ -155,7 +165,10 @@ def merge(
 def _with_course_metadata(theirs: _Cell, ours: _Cell) -> _Cell:
     metadata = theirs.get("metadata", {})
     own = {key: metadata[key] for key in metadata if key not in _COURSE_METADATA}
-    return {**theirs, "metadata": {**ours.get("metadata", {}), **own}}
+    merged = {**ours.get("metadata", {}), **own}
+    if "tags" not in own and level_of(ours) is not None and len(tags_of(ours)) == 1:
+        del merged["tags"]  # it is read from the course, and is no update to report
+    return {**theirs, "metadata": merged}
 
 
 def _id(cell: _Cell) -> str:

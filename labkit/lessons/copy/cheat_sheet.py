@@ -5,14 +5,16 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
 from labkit.commands.grammar.tree import Tree
 from labkit.lessons.outline.index import chapters
 from labkit.lessons.outline.lesson import read_lesson
-from labkit.records.course.markup import source_of
+from labkit.records.course.markup import source_of, tags_of
 from labkit.records.course.notebook_file import read_document
+from labkit.records.course.private_content import public_document
 
 _LINE = re.compile(r"(?:^|[%!]|&& |\| )(?:docker )?(docker|compose|kubectl) (?=(.+))", re.MULTILINE)
 _QUOTED = re.compile(r"`([^`\n]+)`")
@@ -69,11 +71,17 @@ def _spelling(tree: Tree, line: str) -> str | None:
 
 
 def _other_programs(document: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield the commands of a chapter's summary that labkit has no help for, with their purpose."""
-    for cell in document["cells"]:
-        table = source_of(cell).partition("### Commands")[2].partition("\n#")[0]
+    """Yield the commands of a chapter's summary that labkit has no help for, with their purpose.
+
+    They are in a table of two columns below the last step.
+    """
+    steps = {step.id for step in read_lesson("", document).steps if not step.ends_chapter}
+    cells = public_document(document)["cells"]
+    for cell in reversed(list(takewhile(lambda cell: cell.get("id") not in steps, cells[::-1]))):
+        table = "" if "explanation" in tags_of(cell) else source_of(cell)
         for commands, purpose in _SUMMARY_ROW.findall(table):
-            if not re.match(r"`%?(docker|compose|kubectl) ", commands):
+            has_two_columns = " | " not in purpose
+            if has_two_columns and not re.match(r"`%?(docker|compose|kubectl) ", commands):
                 yield commands, purpose
 
 

@@ -7,12 +7,11 @@ bottom and can be read anywhere. Marks on its cells say what a learner gets to s
     (the experiment)              an ordinary cell
     tag "explanation"             text that explains the outcome
     %%why                         a question on the cause, after its evidence (why.py)
-    # Task 01.2                   the learner types everything below this line
-    # Task 01.2: edit FILE        the same, after changing that file in the editor
+    tag "diagnosis"               from this text to the next heading, the learner finds a cause
     tag "keep"                    what later parts need of this cell when they begin on their own
     tag "resume"                  what a new kernel runs again, such as the definition of a class
     labkit.part("01.2")           here a part begins; the cell's other code runs unseen
-    #| KEY: VALUE                 gaps, expected failures and needs (markup.py)
+    #| KEY: VALUE                 tasks, gaps, expected failures and needs (markup.py)
 
 A step, a question and a part are identified by the ID of their cell, which never changes.
 Requirements, waits and outcomes come from the checks file (chapter_checks.py).
@@ -23,29 +22,33 @@ Pure: nothing in here touches a kernel or a disk.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter
 from labkit.lessons.outline.why import WHY, Why, parse_why, shuffled
-from labkit.records.course.markup import OPTIONAL, read_marks, source_of
+from labkit.records.course.markup import (
+    BLANK,
+    DIAGNOSIS_TAG,
+    PART_CALL,
+    headings_of,
+    marks_of,
+    read_marks,
+    source_of,
+    tags_of,
+)
 from labkit.records.course.pictures import source_with_pictures
+from labkit.records.course.upgrade_marks import upgrade_marks
 from labkit.records.course.writefile_cell import parse_writefile
 
 if TYPE_CHECKING:
     from labkit.lessons.checks.checks import Check
 
 
-BLANK = "____"
-_PART = re.compile(r"""labkit\.(?:part|learn)\(["'](\d\d)\.(\d+)["']\)""")
 _WORKDIR = re.compile(r"^[^#\n]*\bworkdir\(\)", re.MULTILINE)
-_TASK = re.compile(r"^(# Task \d\d\.\w+).*\n?", re.MULTILINE)
-_OTHER_ENGINES = re.compile(r"^\*\*Other engines\.\*\* (.+?)(?:\n\n|\Z)", re.MULTILINE | re.DOTALL)
 _WHY_PREVIEW = "**Why?** *After the experiment above, run this cell to see a question about it.*"
 """The question itself would give away the experiment's result."""
-_MARKUP = str.maketrans("", "", "`*")  # a title is shown as plain text in many places
-_HEADING = re.compile(r"#{1,3} (?:\d+\. )?(.+)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,8 +154,16 @@ class Step:
     why: Why | None = None
     """The why question that follows this step."""
     is_diagnosis: bool = False
-    """Whether it stands under a heading `Diagnose: …`, where the learner is to find a cause."""
+    """Whether it stands in a section in which the learner is to find a cause."""
     premises: tuple[Premise, ...] = ()
+    task: str = ""
+    """What the checks file and messages call a task, such as `Task 15.2`."""
+    caption: str = ""
+    """The comment above a task's answer, in the author's words."""
+    edited_file: str = ""
+    """The file that the learner changes in the editor, as a part of the task."""
+    choice_names: Mapping[str, list[str]] = field(default_factory=dict, hash=False)
+    """The names that the author gave the question's choices, by their words."""
 
     @property
     def title(self) -> str:
@@ -165,7 +176,7 @@ class Step:
     def title_with(self, goal: str) -> str:
         """Return the title, with `goal` as the requirement that names an unlabelled gap."""
         if self.task:
-            return self.task.removeprefix("# ").lower()
+            return self.task.lower()
         written = parse_writefile(self.shown)
         if self.gap is None:
             lines = _code_lines(self.source) or [""]
@@ -183,18 +194,14 @@ class Step:
         return self.source.replace(self.gap.text, BLANK, 1)
 
     @property
-    def task(self) -> str:
-        """The comment that identifies a task's cell, such as `# Task 15.2`, or ""."""
-        return _task_label(self.source)
-
-    @property
     def ends_chapter(self) -> bool:
         """Whether this is the cell that removes the chapter's objects."""
         return re.search(r"(?m)^%lab leave\b", self.source) is not None
 
     def is_task(self, text: str) -> bool:
-        """Return whether `text` has this task's label."""
-        return bool(self.task) and _task_label(text) == self.task
+        """Return whether `text` has this task's caption, up to a colon."""
+        labels = [line.partition(":")[0].rstrip() for line in text.splitlines()]
+        return bool(self.caption) and self.caption.partition(":")[0].rstrip() in labels
 
     def is_changed(self, text: str) -> bool:
         """Return whether `text` differs from this cell by more than comments and blank lines."""
@@ -217,15 +224,10 @@ class Step:
     def is_around(self, text: str) -> bool:
         """Return whether `text` is this cell with any text in its gap."""
         before, blank, after = self.shown.strip().partition(BLANK)
-        if _PART.search(text):  # a cell that is all gap would otherwise match a part's first cell
+        if PART_CALL.search(text):  # otherwise a cell that is all gap would match it
             return False
         long_enough = len(text) > len(before) + len(after)
         return bool(blank) and long_enough and text.startswith(before) and text.endswith(after)
-
-
-def _task_label(source: str) -> str:
-    match = _TASK.search(source)
-    return match[1] if match else ""
 
 
 def _code_lines(source: str) -> list[str]:
@@ -233,12 +235,12 @@ def _code_lines(source: str) -> list[str]:
     return [line for line in lines if line and not line.lstrip().startswith("# ")]
 
 
-def without_task_label(source: str) -> str:
-    """Remove a task's label from above a cell magic or a lone command, which must come first."""
-    if label := _TASK.match(source):
-        answer = re.sub(r"\A(\s*#.*\n)*\s*", "", source[label.end() :])
-        if answer.startswith("%%") or len(answer.strip().splitlines()) == 1:
-            return answer
+def without_opening_comment(source: str) -> str:
+    """Remove the comments above a cell magic or a lone command, which must come first."""
+    if comments := re.match(r"(\s*#.*\n)+\s*", source):
+        code = source[comments.end() :]
+        if code.startswith("%%") or len(code.strip().splitlines()) == 1:
+            return code
     return source
 
 
@@ -255,6 +257,9 @@ class Part:
     """The other code in the part's first cell, such as imports."""
     names: Mapping[str, Any] = field(default_factory=dict, hash=False)
     pulls: tuple[str, ...] = ()
+    is_optional: bool = False
+    other_engines: str = ""
+    """In the first part: what of the chapter works on an engine besides the lab's."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -271,7 +276,7 @@ class Lesson:
     @property
     def required_parts(self) -> tuple[Part, ...]:
         """The parts that finish the chapter: those that are not optional, or else all."""
-        return tuple(part for part in self.parts if OPTIONAL not in part.title) or self.parts
+        return tuple(part for part in self.parts if not part.is_optional) or self.parts
 
     def calls_workdir(self, part: int, steps: int) -> bool:
         """Return whether the first `steps` steps or the parts up to `part` call `workdir()`."""
@@ -301,47 +306,44 @@ class Lesson:
         return [step for step in self.steps if step.keep and step.part < part]
 
 
-def _tags(cell: Mapping[str, Any]) -> Sequence[str]:
-    tags = cell.get("metadata", {}).get("tags", [])
-    return tags if isinstance(tags, list) else []
-
-
-def _labkit_metadata(cell: Mapping[str, Any]) -> Mapping[str, Any]:
-    metadata = cell.get("metadata", {}).get("labkit", {})
-    return metadata if isinstance(metadata, Mapping) else {}
-
-
 def _is_outcome(cell: Mapping[str, Any]) -> bool:
     return cell.get("cell_type") == "code" and source_of(cell).startswith("%%outcome")
 
 
 def _is_revealed_later(cell: Mapping[str, Any]) -> bool:
-    return _is_outcome(cell) or "explanation" in _tags(cell)
+    return _is_outcome(cell) or "explanation" in tags_of(cell)
+
+
+def read_chapter_marks(document: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a chapter of any release with its marks as metadata. Raises InvalidParameter."""
+    return read_marks(upgrade_marks(document))
 
 
 def read_lesson(number: str, document: Mapping[str, Any]) -> Lesson:
     """Parse a notebook's JSON into a lesson. A chapter without part markers has no parts."""
-    cells: list[Mapping[str, Any]] = read_marks(document)["cells"]
+    cells: list[Mapping[str, Any]] = read_chapter_marks(document)["cells"]
     parts: list[Part] = []
     steps: list[Step] = []
     title = heading = question = question_id = question_needs = expected = ""
+    is_diagnosis, choice_names = False, {}
     for index, cell in enumerate(cells):
         source = source_of(cell)
         if cell.get("cell_type") != "code":
-            lines = map(_HEADING.match, source.splitlines())
-            headings = [match[1].translate(_MARKUP) for match in lines if match]
+            headings = headings_of(cell)
             title = title or next(iter(headings), "")
             heading = headings[-1] if headings else heading
+            is_diagnosis = DIAGNOSIS_TAG in tags_of(cell) or (is_diagnosis and not headings)
             continue
         if source.startswith("%%ask"):
             question_id = str(cell.get("id", ""))
-            is_ordered = _labkit_metadata(cell).get("ordered")
+            is_ordered = marks_of(cell).get("ordered")
             question = source if is_ordered else _shuffled(source, question_id)
             question_needs = _needs(cell)
-            expected = _labkit_metadata(cell).get("expected", "")
+            expected = marks_of(cell).get("expected", "")
+            choice_names = marks_of(cell).get("choices", {})
             continue
         if source.startswith(WHY):
-            if "id" in _labkit_metadata(cell):  # a learner's copy has only the wording
+            if "id" in marks_of(cell):  # a learner's copy has only the wording
                 continue
             if not steps or steps[-1].part != len(parts) or steps[-1].why:
                 raise InvalidParameter(
@@ -350,10 +352,10 @@ def read_lesson(number: str, document: Mapping[str, Any]) -> Lesson:
                 )
             steps[-1] = replace(steps[-1], why=_why(cell, parts[-1].needs if parts else ""))
             continue
-        if _is_outcome(cell) or "parameters" in _tags(cell):
+        if _is_outcome(cell) or "parameters" in tags_of(cell):
             continue
-        if part_match := _PART.search(source):
-            metadata = _labkit_metadata(cell)
+        if part_match := PART_CALL.search(source):
+            metadata = marks_of(cell)
             parts.append(
                 Part(
                     int(part_match[2]),
@@ -361,9 +363,11 @@ def read_lesson(number: str, document: Mapping[str, Any]) -> Lesson:
                     int(metadata.get("minutes", 15)),
                     str(cell.get("id", "")),
                     _needs(cell),
-                    _PART.sub("None", source),
+                    PART_CALL.sub("None", source),
                     metadata.get("names", {}),
                     tuple(metadata.get("pulls", ())),
+                    bool(metadata.get("optional")),
+                    metadata.get("other engines", ""),
                 )
             )
             continue
@@ -371,14 +375,15 @@ def read_lesson(number: str, document: Mapping[str, Any]) -> Lesson:
         part_needs = parts[-1].needs if parts and not step.ends_chapter else ""
         needs = f"{part_needs} {question_needs} {step.needs}".strip()
         step = replace(step, needs=needs, expected=step.expected or expected)
-        steps.append(replace(step, is_diagnosis=heading.startswith("Diagnose:")))
+        steps.append(replace(step, is_diagnosis=is_diagnosis, choice_names=choice_names))
         question = question_id = question_needs = expected = ""
+        choice_names = {}
     return Lesson(number, title, tuple(parts), tuple(steps))
 
 
 def part_places(cells: Iterable[Mapping[str, Any]]) -> list[str]:
     """Return the argument, such as "07.2", of each cell that starts a part."""
-    matches = (_PART.search(source_of(cell)) for cell in cells if cell["cell_type"] == "code")
+    matches = (PART_CALL.search(source_of(cell)) for cell in cells if cell["cell_type"] == "code")
     return [f"{match[1]}.{match[2]}" for match in matches if match]
 
 
@@ -400,12 +405,13 @@ def _why(cell: Mapping[str, Any], part_needs: str) -> Why:
         source_of(cell),
         str(cell.get("id", "")),
         needs=f"{part_needs} {_needs(cell)}".strip(),
-        is_ordered=bool(_labkit_metadata(cell).get("ordered")),
+        is_ordered=bool(marks_of(cell).get("ordered")),
+        names=marks_of(cell).get("choices", {}),
     )
 
 
 def _needs(cell: Mapping[str, Any]) -> str:
-    needs = _labkit_metadata(cell).get("needs", "")
+    needs = marks_of(cell).get("needs", "")
     return needs if isinstance(needs, str) else " ".join(needs)
 
 
@@ -423,12 +429,10 @@ def _step(
         if _is_outcome(later):
             outcome = source_of(later).partition("\n")[2]
             outcome_id = str(later.get("id", ""))
-            expected = _labkit_metadata(later).get("expected", "")
+            expected = marks_of(later).get("expected", "")
         else:
             explanation.append(source_with_pictures(later))
-    gap = _labkit_metadata(cell).get("gap")
-    if label := _TASK.search(source_of(cell)):
-        gap = {"text": source_of(cell)[label.end() :], **(gap or {})}
+    gap, task = marks_of(cell).get("gap"), marks_of(cell).get("task")
     return Step(
         str(cell.get("id", "")),
         part,
@@ -437,16 +441,19 @@ def _step(
         question,
         outcome,
         "\n\n".join(explanation),
-        "keep" in _tags(cell),
-        "raises-exception" in _tags(cell),
+        "keep" in tags_of(cell),
+        "raises-exception" in tags_of(cell),
         expected,
-        _labkit_metadata(cell).get("exit_status", {}),
+        marks_of(cell).get("exit_status", {}),
         _needs(cell),
         question_id,
         outcome_id,
-        name=_labkit_metadata(cell).get("name", ""),
-        resumes="resume" in _tags(cell),
-        actions=tuple(_labkit_metadata(cell).get("actions", ())),
+        name=marks_of(cell).get("name", ""),
+        resumes="resume" in tags_of(cell),
+        actions=tuple(marks_of(cell).get("actions", ())),
+        task=f"Task {task}" if task else "",
+        caption=marks_of(cell).get("caption", ""),
+        edited_file=marks_of(cell).get("edit", ""),
     )
 
 
@@ -465,27 +472,21 @@ def _text_output(text: str) -> dict[str, Any]:
     return {"output_type": "display_data", "data": data, "metadata": {}}
 
 
-def other_engines_note(document: Mapping[str, Any]) -> str:
-    """Return what a chapter's paragraph "Other engines" says, or "" if it has none."""
-    matches = (_OTHER_ENGINES.search(source_of(cell)) for cell in document.get("cells", ()))
-    return next((" ".join(match[1].split()) for match in matches if match), "")
-
-
 def learners_form(document: Mapping[str, Any]) -> dict[str, Any]:
     """Return the learner's version of a notebook, without outcomes and explanations."""
     lesson = read_lesson("", document)
     uses_seed = any(re.search(r"\bseed\b", step.source) for step in lesson.steps)
     if lesson.parts:
-        document = read_marks(document)
+        document = read_chapter_marks(document)
     # Nothing reads this mark, but a copy that lost it would be reported to its learner as updated.
-    has_lab_mark = any("lab" in _labkit_metadata(cell) for cell in document["cells"])
+    has_lab_mark = any("lab" in marks_of(cell) for cell in document["cells"])
     by_id = {step.id: step for step in lesson.steps}
     questions = {step.question_id: step.question for step in lesson.steps if step.question}
     cells = []
     for cell in document["cells"]:
         original_metadata = cell.get("metadata", {})
         # The grader needs an exercise's cells unchanged.
-        is_seed = "parameters" in _tags(cell) and "nbgrader" not in original_metadata
+        is_seed = "parameters" in tags_of(cell) and "nbgrader" not in original_metadata
         if _is_revealed_later(cell) or (is_seed and not uses_seed):
             continue
         if not lesson.parts:
@@ -495,14 +496,12 @@ def learners_form(document: Mapping[str, Any]) -> dict[str, Any]:
             key: value for key, value in original_metadata.items() if key not in ("labkit", "tags")
         }
         changed = {**cell, "metadata": metadata}
-        if cell.get("cell_type") == "markdown" and _OTHER_ENGINES.search(source_of(cell)):
-            changed["source"] = _OTHER_ENGINES.sub("", source_of(cell))  # `%lab chapter` shows it
         if cell.get("cell_type") == "code":
             source = source_of(cell)
             metadata["labkit"] = {"id": cell.get("id")}  # VS Code sends the metadata, not the ID
             step = by_id.get(str(cell.get("id")))
             changed["source"] = step.shown if step else source
-            if part := _PART.search(source):
+            if part := PART_CALL.search(source):
                 changed["source"] = f'import labkit; labkit.learn("{part[1]}.{part[2]}")'
                 if has_lab_mark:
                     metadata["labkit"]["lab"] = "own"

@@ -20,7 +20,7 @@ from labkit.records.course.markup import is_on_route, source_of
 LAST_PAGE = "notebooks/leaving-the-lab.md"
 """Every route of whole chapters ends there, in a course that lists it."""
 
-_AFTER_OPENING = re.compile(r"^(?=\*\*You need|\*\*Other engines|!\[|## )|\Z", re.MULTILINE)
+_AFTER_OPENING = re.compile(r"^(?=\*\*You need|!\[|## )|\Z", re.MULTILINE)
 
 
 def part_link(part: Part) -> str:

@@ -9,8 +9,9 @@ from labkit.base.files.text_files import read_text
 from labkit.records.course.course_config import PROJECT, Course
 
 _OPENING = re.compile(
-    r"^## (\d+)\. (.+)\n\n\*After \[chapter (\d\d)\].* About (\d+) minutes\.\*", re.MULTILINE
+    r"^## (\d+)\. (.+)\n\n\*[^*\n]*\]\((\d\d)-[^)\n]*\.ipynb\)[^*\d\n]*(\d+)[^*\n]*\*", re.MULTILINE
 )
+"""A numbered heading, and in italics the link to a chapter and then the number of minutes."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,20 +6,23 @@ from typing import NamedTuple
 
 from labkit.base.errors import InvalidParameter
 from labkit.lessons.outline.lesson import Lesson, Step
+from labkit.records.course.choices import ChoiceNames, name_choices, without_names, written_names
 from labkit.records.course.markup import without_marks
 
 
 class QuestionText(NamedTuple):
-    """A question as its notebook has it. The learner's choice is stored under `key`."""
+    """A question as its notebook has it. The name of the chosen choice is stored under `key`."""
 
     key: str
     question: str
     choices: tuple[str, ...]
+    names: ChoiceNames
 
 
 def parse_question(text: str, key: str = "") -> QuestionText:
     """Parse a question and its choices, one `- choice` a line. `key` defaults to its wording."""
-    lines = [line.strip() for line in without_marks(text).splitlines() if line.strip()]
+    shown = without_names(without_marks(text))
+    lines = [line.strip() for line in shown.splitlines() if line.strip()]
     if lines and lines[0].startswith("%%ask"):
         lines = lines[1:]
     question_lines = [line for line in lines if not line.startswith("- ")]
@@ -30,9 +33,12 @@ def parse_question(text: str, key: str = "") -> QuestionText:
             hint="write the question, then one line '- choice' for each",
         )
     question = " ".join(question_lines)
-    return QuestionText(key or question, question, choices)
+    return QuestionText(
+        key or question, question, choices, name_choices(choices, written_names(text))
+    )
 
 
 def question_before(lesson: Lesson, step: Step) -> QuestionText:
     """Return the question that precedes a step, under the key that outlasts its wording."""
-    return parse_question(step.question, lesson.question_key(step))
+    question = parse_question(step.question, lesson.question_key(step))
+    return question._replace(names=name_choices(question.choices, step.choice_names))

@@ -14,10 +14,11 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from labkit.base.errors import InvalidParameter
+from labkit.records.course.choices import ChoiceNames, name_choices
 
 WHY = "%%why"
 _CHOICE = re.compile(r"- +(?:\[([ xX])\] +)?(.+)")
@@ -36,6 +37,7 @@ class Why:
     question: str
     expected: str
     feedback: Mapping[str, str] = field(hash=False)
+    names: ChoiceNames
     needs: str = ""
 
     @property
@@ -64,8 +66,15 @@ def shuffled(choices: Iterable[str], question_id: str) -> list[str]:
     )
 
 
-def parse_why(source: str, cell_id: str = "", *, needs: str = "", is_ordered: bool = False) -> Why:
-    """Parse a `%%why` cell that has no `#|` lines. Raises InvalidParameter."""
+def parse_why(
+    source: str,
+    cell_id: str = "",
+    *,
+    needs: str = "",
+    is_ordered: bool = False,
+    names: Mapping[str, Sequence[str]] | None = None,
+) -> Why:
+    """Parse a `%%why` cell without its marks, which give its `names`. Raises InvalidParameter."""
     wording: list[str] = []
     entries: list[tuple[str, list[str]]] = []
     right = []
@@ -95,4 +104,5 @@ def parse_why(source: str, cell_id: str = "", *, needs: str = "", is_ordered: bo
 
     if not is_ordered:
         feedback = {choice: feedback[choice] for choice in shuffled(feedback, cell_id)}
-    return Why(cell_id, source.strip(), question, right[0], feedback, needs)
+    choice_names = name_choices(feedback, names or {})
+    return Why(cell_id, source.strip(), question, right[0], feedback, choice_names, needs)

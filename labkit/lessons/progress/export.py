@@ -15,7 +15,6 @@ from labkit.lessons.progress.export_file import (
     Progress,
     Requirement,
 )
-from labkit.lessons.progress.rewording import chosen_among
 from labkit.lessons.progress.store import counted_predictions, failed_attempts, finished, steps_done
 from labkit.records.course.course_copy import copy_around
 from labkit.records.course.course_location import current_course
@@ -47,18 +46,17 @@ def _collect(lessons: Iterable[Lesson], navigation: Navigation) -> Progress:
             part = f"{lesson.number}.{step.part}"
             for title, failures in attempts.get(step.id, {}).items():
                 progress.requirements.append(Requirement(part, step.id, title, failures))
-            if why := step.why:
-                key = lesson.why_key(why)
-                if answer := chosen_among(why.choices, key, predictions.get(key)):
-                    indexes = why.choices.index(why.expected), why.choices.index(answer)
-                    progress.predictions.append(
-                        Prediction(part, why.id, why.question, why.choices, *indexes)
-                    )
+            why = step.why
+            if why and (answer := why.names.chosen(predictions.get(lesson.why_key(why)))):
+                indexes = why.choices.index(why.expected), why.choices.index(answer)
+                progress.predictions.append(
+                    Prediction(part, why.id, why.question, why.choices, *indexes)
+                )
             if not step.question:
                 continue
             question = question_before(lesson, step)
-            choices, chosen = question.choices, predictions.get(question.key)
-            if chosen in choices and step.expected in choices:
+            choices, chosen = question.choices, question.names.chosen(predictions.get(question.key))
+            if chosen and step.expected in choices:
                 indexes = choices.index(step.expected), choices.index(chosen)
                 prediction = Prediction(part, step.id, question.question, choices, *indexes)
                 progress.predictions.append(prediction)

@@ -14,8 +14,8 @@ from labkit.lessons.outline.index import chapters, lesson_of
 from labkit.lessons.outline.lesson import Step
 from labkit.lessons.outline.question import question_before
 from labkit.lessons.outline.why import Why
-from labkit.lessons.progress.rewording import chosen_among, was_expected
 from labkit.lessons.progress.store import TOPICS, counted_predictions, stored_cards, update_card
+from labkit.lessons.progress.upgrade import was_expected
 from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import course_files
 
@@ -81,14 +81,15 @@ def _prediction_cards(course: Path) -> Iterator[ReviewCard]:
             if step.question and step.expected:
                 question = question_before(lesson, step)
                 if isinstance(answer := predictions.get(question.key), str) and answer:
-                    is_right = answer == step.expected or (
-                        answer not in question.choices and was_expected(question.key, answer)
-                    )
+                    if chosen := question.names.chosen(answer):
+                        is_right = chosen == step.expected
+                    else:
+                        is_right = was_expected(question.key, answer)
                     due = None if is_right else 0.0
                     yield ReviewCard(question.key, topic, int(is_right), due, chapter.number, step)
             if step.why:
                 key = lesson.why_key(step.why)
-                if chosen := chosen_among(step.why.choices, key, predictions.get(key)):
+                if chosen := step.why.names.chosen(predictions.get(key)):
                     is_right = chosen == step.why.expected
                     due = None if is_right else 0.0
                     yield ReviewCard(

@@ -9,7 +9,7 @@ The files are in the answers directory (`records/course/answers.py`):
     marks       an exercise's latest marks, for the course panel; no grader reads them.
                 `scores:NAME` has each check's score, and `SOURCE:NAME` a score, its maximum and
                 the identity of the checks that gave it
-    notebook    `predicted:KEY`, the latest choice; `counted:KEY`, the choice before the result
+    notebook    `predicted:KEY`, the latest choice's name; `counted:KEY`, that before the result
     practice    `card:KEY`, a review card; the state of the commands `drill`, `exam` and `review`
 
 The IDs of all computers that share a course copy count, and the highest of their counts.

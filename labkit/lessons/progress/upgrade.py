@@ -6,6 +6,7 @@ their chapters, by `CHAPTER/ID`:
 
     parts       the IDs of the part's steps, one string for each release in which they differ
     questions   `wordings`: hashes of the question's text; `renamed`: the later text of its choices
+    was_right   the text of a right choice that has no successor, in any release up to 0.11
 
 A key tells its format, and one file may hold both: a synced computer can bring old entries back.
 So they are translated whenever they are read, and never rewritten.
@@ -45,6 +46,11 @@ def upgrade_progress(stored: Mapping[str, list[Any]]) -> dict[str, list[Any]]:
 def lacks_checks(mark: object) -> bool:
     """Return whether a mark is only a score and its maximum, as releases up to 0.10.0 stored it."""
     return isinstance(mark, list) and len(mark) == 2
+
+
+def was_expected(key: str, choice: str) -> bool:
+    """Return whether a choice that the question `key` no longer offers was the right one."""
+    return bool(_table()["was_right"].get(key) == choice)
 
 
 def _translations(kind: str, name: str, value: object) -> Iterator[tuple[str, object]]:

@@ -99,7 +99,7 @@ class StepChecks:
         return function
 
     def outcome(self, function: _Outcome) -> _Outcome:
-        """Set the function that returns the choice which the cell's output proves, or None."""
+        """Set the function that returns the name of the choice which the output proves, or None."""
         self.read_outcome = function
         return function
 
@@ -127,7 +127,7 @@ class Chapter:
         failing: Sequence[str] = (),
         premises: Sequence[Premise] = (),
     ) -> StepChecks:
-        """Describe the cell with this ID, this `#| name:`, or this label, such as "Task 07.1".
+        """Describe the cell with this ID, this `#| name:`, or for `#| task: 07.1`, "Task 07.1".
 
         `hint` is for `%hint`. `mistakes` maps regular expressions for likely wrong answers to their
         explanations. The commands in `undo` restore what an attempt changed or removed, before the
@@ -173,7 +173,7 @@ def _with_checks_file(lesson: Lesson, path: Path, notebook: Path) -> Lesson:
     chapter = _run_file(path, path.stat().st_mtime_ns)
     described: set[str] = set()
     for key, checks in chapter.steps.items():
-        ids = [s.id for s in lesson.steps if key in (s.id, s.name, s.task.removeprefix("# "))]
+        ids = [s.id for s in lesson.steps if key in (s.id, s.name, s.task)]
         cell_id = ids[0] if ids else key
         problem = _mismatch(steps.get(cell_id), checks)
         if len(ids) > 1:
@@ -184,7 +184,7 @@ def _with_checks_file(lesson: Lesson, path: Path, notebook: Path) -> Lesson:
         if problem:
             raise InvalidParameter(
                 f"cannot use {path.name}: the cell {key} {problem}",
-                hint=f"save {notebook.name}, and compare with its `#| name:` and `# Task` lines",
+                hint=f"save {notebook.name}, and compare with its `#| name:` and `#| task:` lines",
             )
         steps[cell_id] = _with_checks(steps[cell_id], checks)
     return replace(lesson, steps=tuple(steps.values()), retired=frozenset(chapter.retired))

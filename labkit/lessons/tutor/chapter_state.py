@@ -37,7 +37,7 @@ from labkit.client.targets.selection import selected_engine
 from labkit.lessons.cells.execution import execute, extension_of, hidden
 from labkit.lessons.cells.kernel_selection import acting_for, publish, set_variables, switch_owner
 from labkit.lessons.cells.lesson_entry import entry_of
-from labkit.lessons.outline.lesson import Lesson, Part, Step, without_task_label
+from labkit.lessons.outline.lesson import Lesson, Part, Step, without_opening_comment
 from labkit.lessons.progress.store import parts_done, steps_done
 from labkit.lessons.tutor.attempt import Attempt
 from labkit.lessons.tutor.banner import show as show_note
@@ -398,7 +398,7 @@ class ChapterState:
             self._in_kernel.clear()
 
     def _run_in_this_kernel(self, step: Step) -> None:
-        source = without_task_label(self.journal.answers.get(step.id, step.source))
+        source = without_opening_comment(self.journal.answers.get(step.id, step.source))
         # If it fails, so does the cell that needs it, which then says how to start again.
         with self.acting(step.id), hidden(self.shell), suppress(Exception):
             if not self.missing_need(step.needs):
@@ -618,7 +618,7 @@ class ChapterState:
         if self.missing_need(step.needs):
             return ""
         self.note_source(step, source)
-        code = without_task_label(with_waits(source, step))
+        code = without_opening_comment(with_waits(source, step))
         with self.acting(step.id), hidden(self.shell) as recording:
             try:
                 run_waits(self.shell, step, "before")

@@ -11,16 +11,11 @@ from labkit.base.errors import LabkitError
 from labkit.base.files.text_files import read_text
 from labkit.client.diagnosis.findings import Finding
 from labkit.client.selection import Selection
-from labkit.lessons.outline.lesson import BLANK, Step
+from labkit.lessons.outline.lesson import Step
+from labkit.records.course.markup import BLANK
 from labkit.records.course.writefile_cell import parse_writefile
 
-_EDITS = re.compile(r"# Task \S+: edit (\w[\w./-]*\w)")
 _MAGIC = re.compile(r"^%(\w.*)", re.MULTILINE)
-
-
-def edits_file(step: Step) -> bool:
-    """Return whether a part of the step's answer is a change in the editor."""
-    return _EDITS.match(step.source) is not None
 
 
 def commands_of(step: Step) -> list[str]:
@@ -32,8 +27,7 @@ def commands_of(step: Step) -> list[str]:
 
 def answer_from_file(step: Step) -> str:
     """Return a cell that writes the step's file as it is now and uses it, or "" if it has none."""
-    if edit := _EDITS.match(step.source):
-        name = edit[1]
+    if name := step.edited_file:
         commands = commands_of(step)
         if parse_writefile(step.source):
             commands = commands[-1:]  # the earlier ones make the edit, in place of a learner

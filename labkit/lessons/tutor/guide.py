@@ -20,7 +20,7 @@ from labkit.lessons.cells.execution import Recording, record
 from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of, request_part
 from labkit.lessons.cells.rejection import CellRejectedError, NotRunError
 from labkit.lessons.checks.card import Card, Remark
-from labkit.lessons.outline.lesson import BLANK, Gap, Lesson, Step, Wait, without_task_label
+from labkit.lessons.outline.lesson import Gap, Lesson, Step, Wait, without_opening_comment
 from labkit.lessons.tutor.attempt import Attempt
 from labkit.lessons.tutor.banner import notice, show
 from labkit.lessons.tutor.cell_identity import CellMatcher, ChapterCell
@@ -39,7 +39,7 @@ from labkit.lessons.tutor.waits import WaitTimeoutError, run_wait, with_waits
 from labkit.lessons.tutor.way_back import return_to
 from labkit.lessons.tutor.why_question import WhyQuestion
 from labkit.records.course.course_panel import PANEL_CELL
-from labkit.records.course.markup import without_marks
+from labkit.records.course.markup import BLANK, without_marks
 from labkit.views.common import actions
 from labkit.views.common.display import has_frontend
 
@@ -168,7 +168,7 @@ class Guide(Stage):
                 return [f"from {__name__} import UnfilledGap\n", "raise UnfilledGap\n"]
             text = cell.step.source if cell.step.gap and BLANK in text else text
             text = self.view_steps.without_taken(cell.step, with_waits(text, cell.step))
-        return without_task_label(text).splitlines(keepends=True)
+        return without_opening_comment(text).splitlines(keepends=True)
 
     def _cell_id(self, source: str) -> str | None:
         metadata = request_part(self.shell, "metadata")

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, TypeVar
 
-from labkit.lessons.progress.rewording import chosen_among
 from labkit.lessons.progress.store import expected_for, record_choice
 from labkit.lessons.tutor.cards import verdict_card
+from labkit.records.course.choices import ChoiceNames
 from labkit.views.common.style import as_code
 
 _Displayable = TypeVar("_Displayable")
@@ -17,10 +17,13 @@ _OUTCOME_CLASSES = "lk-outcome lk-spoken"
 class Question:
     """One question with its choices. Displays itself; without a browser, as text."""
 
-    def __init__(self, key: str, question: str, choices: Sequence[str]) -> None:
+    def __init__(
+        self, key: str, question: str, choices: Sequence[str], names: ChoiceNames | None = None
+    ) -> None:
         self.key = key
         self.question = question
         self.choices = tuple(choices)
+        self.names = names or ChoiceNames({words: [words] for words in choices})
         self.verdicts: dict[str, str] = {}
         """The feedback to show at once on each choice. A prediction has none."""
         self._widget: Any = None
@@ -55,10 +58,10 @@ class Question:
         return {kind: value for kind, value in data.items() if kind != "text/plain"}
 
     def _stored(self) -> str:
-        return chosen_among(self.choices, self.key, expected_for(self.key)) or ""
+        return self.names.chosen(expected_for(self.key)) or ""
 
     def _store_answer(self, change: Any) -> None:
-        record_choice(self.key, change["new"])
+        record_choice(self.key, self.names.name_of(change["new"]))
 
     def text(self) -> str:
         """Return the question as plain text, for terminals, screen readers and batch runs."""

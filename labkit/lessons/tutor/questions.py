@@ -20,6 +20,7 @@ from labkit.lessons.outline.why import parse_why
 from labkit.lessons.progress.store import expected_for
 from labkit.lessons.tutor.predictions import Outcome, Question
 from labkit.lessons.tutor.why_question import WhyQuestion
+from labkit.records.course.choices import without_names, written_names
 from labkit.records.course.markup import without_marks
 
 if TYPE_CHECKING:
@@ -53,15 +54,17 @@ def ask_why(text: str) -> WhyQuestion:
             "%%why: this cell has no choices",
             hint="in a chapter, run the part's first cell; to write a question, see %%why?",
         )
-    return WhyQuestion(parse_why(without_marks(text), is_ordered=True))
+    shown = without_names(without_marks(text))
+    return WhyQuestion(parse_why(shown, is_ordered=True, names=written_names(text)))
 
 
-def outcome_of(question: Question, happened: str) -> Outcome:
-    """Return the learner's prediction for `question` paired with the actual outcome."""
-    if happened not in question.choices:
-        choices = ", ".join(repr(choice) for choice in question.choices)
-        raise InvalidParameter(f"{happened!r} is none of the choices: {choices}")
-    return Outcome(expected_for(question.key), happened)
+def outcome_of(question: Question, name: str) -> Outcome:
+    """Return the learner's prediction paired with the choice `name`, which came true."""
+    happened = question.names.words_of(name)
+    if happened is None:
+        names = ", ".join(repr(question.names.name_of(choice)) for choice in question.choices)
+        raise InvalidParameter(f"{name!r} is none of the choices: {names}")
+    return Outcome(question.names.chosen(expected_for(question.key)), happened)
 
 
 def run_outcome(shell: InteractiveShell, code: str) -> Outcome:

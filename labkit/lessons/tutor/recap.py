@@ -67,12 +67,12 @@ class _Record:
     def _add(self, lesson: Lesson, step: Step) -> None:
         self.steps.add(step.id)
         if step.question and step.expected:
-            key, question, choices = question_before(lesson, step)
-            if (chosen := self._choices.get(key)) in choices:
-                self.predictions.append(_Answer(question, str(chosen), step.expected))
+            key, question, _, names = question_before(lesson, step)
+            if chosen := names.chosen(self._choices.get(key)):
+                self.predictions.append(_Answer(question, chosen, step.expected))
         why = step.why
-        if why and (chosen := self._choices.get(lesson.why_key(why))) in why.choices:
-            self.causes.append(_Answer(why.question, str(chosen), why.expected))
+        if why and (chosen := why.names.chosen(self._choices.get(lesson.why_key(why)))):
+            self.causes.append(_Answer(why.question, chosen, why.expected))
 
     def figures(self) -> list[tuple[str, str]]:
         """Return counts such as "3 of 4", each with what it counts."""

@@ -19,7 +19,7 @@ from labkit.lessons.cells.execution import Recording, evaluate, hidden
 from labkit.lessons.checks.card import Card, Remark
 from labkit.lessons.checks.checklist import Checklist
 from labkit.lessons.copy.learner_copy import refresh_start_page
-from labkit.lessons.outline.lesson import BLANK, Gap, Step
+from labkit.lessons.outline.lesson import Gap, Step
 from labkit.lessons.outline.navigation import Navigation
 from labkit.lessons.progress.store import (
     chosen_route,
@@ -34,7 +34,7 @@ from labkit.lessons.tutor.banner import answer_note, finish_text, notice, show
 from labkit.lessons.tutor.cell_identity import ChapterCell
 from labkit.lessons.tutor.chapter_state import ChapterState
 from labkit.lessons.tutor.detours import Detours
-from labkit.lessons.tutor.edited_files import answer_from_file, edits_file, unapplied_files
+from labkit.lessons.tutor.edited_files import answer_from_file, unapplied_files
 from labkit.lessons.tutor.feedback import (
     broken_step_card,
     failed_repeat_card,
@@ -51,6 +51,7 @@ from labkit.lessons.tutor.recap import recap
 from labkit.lessons.tutor.waits import run_waits
 from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import course_files
+from labkit.records.course.markup import BLANK
 
 _MISSES = 3
 _ADDED_CELLS = 10
@@ -160,7 +161,7 @@ class Verdicts:
         return world
 
     def complete(self, step: Step) -> None:
-        if edits_file(step):
+        if step.edited_file:
             self.keep_edited_file(step)
         self.state.journal.wrong.discard(step.id)
         self.state.advance(step)
@@ -285,7 +286,7 @@ class Verdicts:
     ) -> None:
         """Say why a gap is not solved. There is no `report` if its cell has failed."""
         is_name_taken = bool(failure and _CONFLICT.search(world.output))
-        since_s = self.run.started_s if self.run and not edits_file(step) else 0
+        since_s = self.run.started_s if self.run and not step.edited_file else 0
         unapplied = (
             unapplied_files(step, self.state.entry.selection, since_s=since_s) if report else []
         )
@@ -347,22 +348,23 @@ class Verdicts:
         world = self.evidence[step.id]
         try:
             if step.read_outcome is not None:
-                happened = step.read_outcome(world)
+                name = step.read_outcome(world)
             else:
                 names = {**world.variables, "output": world.output, "statuses": world.statuses}
                 with hidden(self.shell):
-                    happened = evaluate(self.shell, code, names)
+                    name = evaluate(self.shell, code, names)
         except Exception:  # noqa: BLE001 - the output is not what the code was written for
-            happened = None
-        if happened is None or str(happened) not in question.choices:
+            name = None
+        happened = None if name is None else question.names.words_of(str(name))
+        if happened is None:
             self.report_broken(step, "its output shows none of the possible results")
             return False
-        is_expected = step.expected in ("", str(happened))
+        is_expected = step.expected in ("", happened)
         if not is_expected and self.state.is_disturbed:
             self.report_broken(step, "the lab was not in the state that the question assumes")
             return False
         settle_prediction(question.key)
-        show(outcome_of(question, str(happened)), {"labkit": {"outcome": str(happened)}})
+        show(outcome_of(question, str(name)), {"labkit": {"outcome": happened}})
         if not is_expected:
             show(notice(f"The usual result is: {step.expected}. The explanation does not apply."))
         return is_expected

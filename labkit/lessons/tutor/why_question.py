@@ -23,7 +23,7 @@ class WhyQuestion(Question):
     """A why question. The learner may try every choice, but only the first counts for review."""
 
     def __init__(self, why: Why, key: str = "") -> None:
-        super().__init__(key or why.question, why.question, why.choices)
+        super().__init__(key or why.question, why.question, why.choices, why.names)
         self.verdicts = why.verdicts
         self._why = why
 
@@ -31,7 +31,7 @@ class WhyQuestion(Question):
         return why_html(self._why)
 
     def _store_answer(self, change: Any) -> None:
-        store_judged_choice(self.key, change["new"])
+        store_judged_choice(self.key, self.names.name_of(change["new"]))
 
     def text(self) -> str:
         return "\n".join([self.question, *(f"  ( ) {choice}" for choice in self.choices)])

@@ -1,6 +1,8 @@
 """The marks in a cell's text, translated to the `labkit` metadata that a lesson is read from.
 
     #| name: limit                 what the checks file calls this cell, instead of its ID
+    #| task: 01.2                  the learner types all that follows, except a comment next to it
+    #| edit: shop.yaml             on a task: the file that the learner changes in the editor
     #| gap: --memory               the text that the learner types
     #| begin gap … #| end gap      the same for several lines
     #| exit 1: cat /data           a command that is meant to fail, and its status
@@ -8,9 +10,14 @@
     #| needs: memory-limit         what the machine must have
     #| ordered                     on a question: do not shuffle the choices
     - [x] CHOICE                   on a question: the choice that the explanation describes
+    - CHOICE {#NAME}               on a question: the choice's name (choices.py)
+    #| optional                    on a part: the chapter can be finished without it
     #| minutes: 12                 on a part: how long it takes
     #| pulls: busybox redis        on a part: the images to fetch
     #| names: containers web db    on the first part: the names that must be free
+    #| other engines: TEXT         on the first part: what works on an engine besides the lab's
+
+A Markdown cell has tags instead. No word of a lesson's text is a mark, so all can be translated.
 
 Pure: nothing in here touches a kernel or a disk.
 """
@@ -18,25 +25,35 @@ Pure: nothing in here touches a kernel or a disk.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
 from labkit.records.course.action_marks import action_lines
+from labkit.records.course.choices import without_names, written_names
 
-OPTIONAL = "(optional)"
-"""In the title of a part or of an exercise's check: the lesson can be finished without it."""
+BLANK = "____"
+"""What a learner sees in place of a gap."""
+DIAGNOSIS_TAG = "diagnosis"
+"""On a Markdown cell: from here to the next heading, the learner is to find a cause."""
+LEVEL_TAG = re.compile(r"level-(\d{1,6})")
+"""On the Markdown cell that begins a level of an exercise."""
+PART_CALL = re.compile(r"""labkit\.(?:part|learn)\(["'](\d\d)\.(\d+)["']\)""")
 
 _MARK = re.compile(r"^ *#\| *(.*)\n?", re.MULTILINE)
+_TASK_MARK = re.compile(r"^ *#\| *(task|edit) *:.*\n?", re.MULTILINE | re.IGNORECASE)
+_HEADING = re.compile(r"#{1,3} (?:\d+\. )?(.+)")
+_EMPHASIS = str.maketrans("", "", "`*")  # a title is shown as plain text in many places
 _CHECKBOX = re.compile(r"^- \[([ xX])\] +(.*)", re.MULTILINE)
 _BLOCK_GAP = re.compile(r"^( *)#\| *begin gap *\n(.+?)\n *#\| *end gap", re.MULTILINE | re.DOTALL)
 _NO_WORK = re.compile(
     r"\s*(%(check|handin|hint|rehearse)\b[\w -]*|(%lab|!labkit) exam\b.*)?(#.*)?\s*"
 )
 _USAGE = (
-    "name: NAME, gap: TEXT, begin gap and end gap, exit STATUS: TEXT, needs: NEED…, ordered, "
-    "action: COMMAND, minutes: NUMBER, pulls: IMAGE…, names: KIND NAME…"
+    "name: NAME, task: NN.P, edit: FILE, gap: TEXT, begin gap and end gap, exit STATUS: TEXT, "
+    "needs: NEED…, ordered, action: COMMAND, optional, minutes: NUMBER, pulls: IMAGE…, "
+    "names: KIND NAME…, other engines: TEXT"
 )
 
 
@@ -44,6 +61,41 @@ def source_of(cell: Mapping[str, Any]) -> str:
     """Return a cell's source; nbformat allows a list of lines or one string."""
     source = cell.get("source", "")
     return source if isinstance(source, str) else "".join(map(str, source))
+
+
+def tags_of(cell: Mapping[str, Any]) -> Sequence[str]:
+    """Return a cell's tags."""
+    tags = cell.get("metadata", {}).get("tags", [])
+    return tags if isinstance(tags, list) else []
+
+
+def marks_of(cell: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the marks that `read_marks` has moved to a cell's metadata."""
+    marks = cell.get("metadata", {}).get("labkit", {})
+    return marks if isinstance(marks, Mapping) else {}
+
+
+def has_mark(cell: Mapping[str, Any], key: str) -> bool:
+    """Return whether a cell has the mark `#| KEY`, before or after `read_marks`."""
+    keys = (line.partition(":")[0].lower().split() for line in _MARK.findall(source_of(cell)))
+    return key in marks_of(cell) or key.split() in keys
+
+
+def headings_of(cell: Mapping[str, Any]) -> list[str]:
+    """Return a Markdown cell's headings as plain text, without their numbers."""
+    lines = map(_HEADING.match, source_of(cell).splitlines())
+    return [match[1].translate(_EMPHASIS) for match in lines if match]
+
+
+def level_of(cell: Mapping[str, Any]) -> int | None:
+    """Return the number of the exercise's level that begins with this cell, or None."""
+    matches = (LEVEL_TAG.fullmatch(str(tag)) for tag in tags_of(cell))
+    return next((int(match[1]) for match in matches if match), None)
+
+
+def is_question(code: str) -> bool:
+    """Return whether a cell without its marks is a prediction or a why question."""
+    return code.startswith(("%%ask", "%%why"))
 
 
 def is_on_route(cell: Mapping[str, Any], route: str) -> bool:
@@ -56,12 +108,14 @@ def is_on_route(cell: Mapping[str, Any], route: str) -> bool:
 
 def without_marks(source: str) -> str:
     """Return a code cell's text as it runs."""
+    if "#|" in source:  # these marks leave the blank lines around them, as their cell had them
+        source = _TASK_MARK.sub("", source)
     if "#|" in source and _MARK.search(source):
         ending = "\n" if source.endswith("\n") else ""
         source = _MARK.sub("", source).strip("\n") + ending
     if source.startswith("%%ask"):
-        return _CHECKBOX.sub(r"- \2", source)
-    return source
+        source = _CHECKBOX.sub(r"- \2", source)
+    return without_names(source) if is_question(source) else source
 
 
 def read_marks(document: Mapping[str, Any]) -> dict[str, Any]:
@@ -94,8 +148,33 @@ def _read_cell(source: str, marks: dict[str, Any]) -> None:
         if code.count(text) != 1:
             raise ValueError(f"the gap {text!r} is in the cell {code.count(text)} times, not once")
         marks["gap"] = {"text": text}
+    if "edit" in marks and "task" not in marks:
+        raise ValueError("`#| edit` belongs to a task, so it needs `#| task`")
+    for mark in _TASK_MARK.finditer(source):
+        if mark[1].lower() == "task":
+            _read_task(source[mark.end() :], code, marks)
+    if is_question(code):
+        _read_choices(source, code, marks)
+
+
+def _read_task(below_mark: str, code: str, marks: dict[str, Any]) -> None:
+    """Add a task's caption, the comment that the learner sees, and the answer that follows it."""
+    length = len(_MARK.sub("", below_mark).rstrip("\n"))
+    answer = code[max(len(code.rstrip("\n")) - length, 0) :]
+    if answer.startswith("# "):
+        marks["caption"], _, answer = answer.partition("\n")
+    marks["gap"] = {"text": answer, **(marks.get("gap") or {})}
+
+
+def _read_choices(source: str, code: str, marks: dict[str, Any]) -> None:
+    marks["choices"] = written_names(source)
+    names = [name for own in marks["choices"].values() for name in own]
+    for name in names:
+        if names.count(name) > 1:
+            raise ValueError(f"two choices have the name {{#{name}}}")
     if code.startswith("%%ask"):
-        ticked = [choice.strip() for tick, choice in _CHECKBOX.findall(source) if tick != " "]
+        boxes = _CHECKBOX.findall(without_names(source))
+        ticked = [choice.strip() for tick, choice in boxes if tick != " "]
         if len(ticked) > 1:
             raise ValueError("only one choice can have [x]")
         if ticked:
@@ -109,8 +188,10 @@ def _read_lines(source: str, marks: dict[str, Any]) -> list[str]:
         key, _, value = line.partition(":")
         words = value.split()
         match key.lower().split():
-            case ["name"] if words:
-                marks["name"] = value.strip()
+            case ["name"] | ["other", "engines"] if words:
+                marks[" ".join(key.lower().split())] = value.strip()
+            case ["task" | "edit" as name] if re.fullmatch(r"\w[\w./-]*", value.strip()):
+                marks[name] = value.strip()
             case ["gap"] if words:
                 gaps.append(value.strip())
             case ["begin", "gap"] if block:
@@ -125,8 +206,8 @@ def _read_lines(source: str, marks: dict[str, Any]) -> list[str]:
                 marks.setdefault(name, []).extend(value.replace(",", " ").split())
             case ["lab"] if words == ["own"]:
                 marks["lab"] = "own"  # it has no effect: every chapter has its own lab
-            case ["ordered"] if not words:
-                marks["ordered"] = True
+            case ["ordered" | "optional" as name] if not words:
+                marks[name] = True
             case ["minutes"] if value.strip().isdecimal():
                 marks["minutes"] = int(value)
             case ["names"] if words in (["swarm"], ["cluster"]):

@@ -4,8 +4,9 @@ import json
 
 import pytest
 
-from labkit.lessons.outline.lesson import BLANK, learners_form, read_lesson
+from labkit.lessons.outline.lesson import learners_form, read_lesson
 from labkit.records.course.files import chapter_document
+from labkit.records.course.markup import BLANK
 
 NOTEBOOK = "window.jupyterapp.shell.currentWidget.content"
 RUN = f"""async ([index, source]) => {{

@@ -5,8 +5,9 @@ import os
 
 import pytest
 
-from labkit.lessons.outline.lesson import BLANK, learners_form, read_lesson
+from labkit.lessons.outline.lesson import learners_form, read_lesson
 from labkit.records.course.files import chapter_document
+from labkit.records.course.markup import BLANK
 from tests.support.browser.views import show_details
 
 DOCUMENT = chapter_document("01")

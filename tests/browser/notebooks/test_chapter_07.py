@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from labkit.lessons.outline.lesson import BLANK, learners_form, read_lesson
+from labkit.lessons.outline.lesson import learners_form, read_lesson
 from labkit.records.course.files import chapter_document
-from labkit.records.course.markup import source_of
+from labkit.records.course.markup import BLANK, source_of
 
 REPLACE_CONTAINER = "cea00c6d"
 

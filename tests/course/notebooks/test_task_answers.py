@@ -7,7 +7,7 @@ import pytest
 
 from labkit.instructor.authoring.course.walkthrough import CORRECT, NOT_YET
 from labkit.lessons.copy.learner_copy import copy_course
-from labkit.lessons.outline.lesson import BLANK
+from labkit.records.course.markup import BLANK
 from tests.course.conftest import temporary_lab
 from tests.support.learners.learner import Learner
 from tests.support.release_sample import drawn, release_if
@@ -28,7 +28,7 @@ class Inventor(Learner):
     def do_step(self, step, *, with_mistakes):
         if self.verdicts:
             return None  # the rest of the part expects the model answer
-        if step.task.partition(":")[0] != f"# Task {self.task}":
+        if step.task != f"Task {self.task}":
             return super().do_step(step, with_mistakes=with_mistakes)
         for answer in ANSWERS[self.task]:
             [typed] = answer.values()

@@ -1,17 +1,19 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { cellsInSight, fileInSight, levelInSight } from "../../../labkit/jupyter/labextension/modules/place.js";
+import { cellsInSight, fileInSight, levelInSight, marksOf } from "../../../labkit/jupyter/labextension/modules/place.js";
 
 const box = (top, height) => ({ getBoundingClientRect: () => ({ top, height, bottom: top + height }) });
 
 // Returns a notebook of alternating text and code, with `middle` in the middle of the five cells on screen.
-function notebook(sources, middle) {
+function notebook(sources, middle, tasks = {}) {
   const widgets = sources.map((source, index) => ({
     model: { id: index, type: index % 2 ? "code" : "markdown", sharedModel: { source } },
     node: box((index - middle + 2) * 100, 100),
   }));
-  return { content: { widgets, node: box(0, 500) } };
+  const panel = { content: { widgets, node: box(0, 500) } };
+  marksOf.set(panel, { tasks, levels: {} });
+  return panel;
 }
 
 const LEVELS = [
@@ -20,7 +22,7 @@ const LEVELS = [
   "## Level 2",
   "%%writefile market.yaml\nname: market\nservices:",
   "Write the file.",
-  "%%writefile app/Dockerfile\n# Task 25.2\n____",
+  "%%writefile app/Dockerfile\n# Aufgabe 25.2\n____",
 ];
 
 test("the task in the middle comes before one at the edge", () => {
@@ -33,13 +35,15 @@ test("the next level's file is not this task's", () => {
 });
 
 test("a file starts with what its cell gives", () => {
+  const panel = notebook(LEVELS, 4, { 5: { caption: "# Aufgabe 25.2", edited_file: "" } });
   assert.deepEqual(fileInSight(notebook(LEVELS, 2)), { name: "market.yaml", content: "name: market\nservices:\n" });
-  assert.deepEqual(fileInSight(notebook(LEVELS, 4)), { name: "app/Dockerfile", content: "" });
+  assert.deepEqual(fileInSight(panel), { name: "app/Dockerfile", content: "" });
 });
 
 test("a task names the file that it applies or edits", () => {
-  for (const source of ["%%writefile a.yaml && kubectl apply -f a.yaml\n____", "# Task 16.2a: edit a.yaml, and\n____"])
-    assert.deepEqual(fileInSight(notebook(["## 1", source], 1)), { name: "a.yaml", content: "" });
+  const applying = notebook(["## 1", "%%writefile a.yaml && kubectl apply -f a.yaml\n____"], 1);
+  const editing = notebook(["## 1", "# Aufgabe\n____"], 1, { 1: { caption: "# Aufgabe", edited_file: "a.yaml" } });
+  for (const panel of [applying, editing]) assert.deepEqual(fileInSight(panel), { name: "a.yaml", content: "" });
 });
 
 test("a page without cells has no file", () => {
@@ -47,9 +51,9 @@ test("a page without cells has no file", () => {
 });
 
 const EXERCISE = [
-  "## Level 1: data",
+  "## Erste Stufe: Daten",
   "# YOUR CODE HERE",
-  "## Level 2: an incident",
+  "## Zweite Stufe: ein Vorfall",
   "%lab drill incident volumes --seed {seed}",
   "Repair it.",
   "# YOUR CODE HERE",
@@ -65,6 +69,7 @@ function exercise(middle, active) {
   const { widgets } = panel.content;
   for (const { model } of widgets)
     model.getMetadata = () => ({ solution: model.sharedModel.source === "# YOUR CODE HERE" });
+  marksOf.get(panel).levels = { 0: 1, 2: 2 };
   panel.content.activeCell = widgets[active];
   return panel;
 }

@@ -27,11 +27,11 @@ from labkit.client import ensure_daemon
 from labkit.instructor.authoring.course.walkthrough import CORRECT, SKIPPED
 from labkit.lessons.checks.report import MIME_TYPE
 from labkit.lessons.copy.learner_copy import choose_route, copy_course
-from labkit.lessons.outline.lesson import BLANK, without_task_label
+from labkit.lessons.outline.lesson import without_opening_comment
 from labkit.lessons.progress.store import parts_done
 from labkit.practice.drills.drill import choose_drill
 from labkit.records.course.course_config import load_course
-from labkit.records.course.markup import source_of
+from labkit.records.course.markup import BLANK, source_of
 from tests.course.conftest import ROOT, clients, temporary_lab
 from tests.support.seed import with_copy_seed
 
@@ -147,15 +147,15 @@ class ImperfectLearner(Learner):
         self.answer(step, step.source)
 
     def try_first(self, step):
-        self.add_cell(without_task_label(step.source))
+        self.add_cell(without_opening_comment(step.source))
         self.answer(step, step.source)
 
     def use_bash(self, step):
         script = as_script(step.source)
-        if script is None or step.shown != f"{step.task}\n{BLANK}" or step.exit_status:
+        if script is None or step.shown != f"{step.caption}\n{BLANK}" or step.exit_status:
             self.try_first(step)
         else:
-            self.answer(step, f"{step.task}\n%%bash\n{script}")
+            self.answer(step, f"{step.caption}\n%%bash\n{script}")
 
     def use_a_terminal(self, step):
         script = as_script(step.source)

@@ -211,7 +211,7 @@ class Learner(Walkthrough):
 
     def add_own_cell(self, step):
         """Run a cell of the learner's that resembles a gap but does nothing, three times."""
-        label = f"{step.task}\n" if step.task else ""
+        label = f"{step.caption}\n" if step.caption else ""
         source = f"{label}_ = {step.source!r}"
         cell_id = self.new_id()
         for _ in range(3):
@@ -256,7 +256,7 @@ class Customer(Learner):
     def expect_success(self, step, shown, typed=""):
         result = super().expect_success(step, shown, typed)
         if step.task and typed == step.gap.text and result != SKIPPED:
-            task = step.task.removeprefix("# ")
+            task = step.task
             for name, problem in use_shops(world_of(self.lab_paths()), task).items():
                 self.note(f"use the shop {name}")
                 if problem:

@@ -15,6 +15,7 @@ from typing import Any
 from labkit.base.errors import LabkitError
 from labkit.grading.submissions.written import written_questions, written_solutions
 from labkit.instructor.authoring.course.images import undeclared_images
+from labkit.instructor.authoring.course.outcomes import unknown_choices
 from labkit.instructor.authoring.course.publish import locked_images
 from labkit.instructor.authoring.course.released_ids import lost_ids
 from labkit.instructor.authoring.course.upgrade import added_prerequisites
@@ -27,9 +28,11 @@ from labkit.instructor.authoring.exercise.solution_files import (
 from labkit.instructor.authoring.exercise.validation import structural_mistakes
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.outline.lesson import Lesson, Step, part_places
+from labkit.lessons.outline.question import question_before
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.lessons.tutor.needs import describe_need
 from labkit.lessons.tutor.questions import read_question
+from labkit.records.course.choices import name_after
 from labkit.records.course.course_config import Course, available, load_course
 from labkit.records.course.course_directory import COURSE_FILE, builtin_course
 from labkit.records.course.image_lock import find_locked, lock_key
@@ -40,7 +43,15 @@ from labkit.records.course.private_content import check_private_marks, public_do
 from labkit.records.course.upgrade_clone import replacement_notices
 
 _WARNING = "warning: "
-_TAGS = ("explanation", "keep", "parameters", "raises-exception", "resume", "try-in-lab")
+_TAGS = (
+    "diagnosis",
+    "explanation",
+    "keep",
+    "parameters",
+    "raises-exception",
+    "resume",
+    "try-in-lab",
+)
 _GENERATED = ("start.md", "cheat-sheet.md", "playground.ipynb", "tour.ipynb")
 
 
@@ -76,7 +87,7 @@ def check_course(course: Course) -> list[CourseProblem]:
 def describe_step(step: Step) -> str:
     """Return words by which an author finds a cell: JupyterLab does not show its ID."""
     first_line = step.source.strip().partition("\n")[0][:50]
-    return step.task.removeprefix("# ") or f"the cell `{step.name or first_line}`"
+    return step.task or f"the cell `{step.name or first_line}`"
 
 
 def _check_weeks(course: Course) -> Iterator[str]:
@@ -184,11 +195,26 @@ def _check_steps(lesson: Lesson) -> Iterator[str]:
         if gap and not gap.checks:
             yield f"{name} has no check: add a @step.check to the checks file"
         if not step.task and step.source.lower().startswith("# task"):
-            yield f"{name} shows its answer: begin a task with `# Task {lesson.number}.{step.part}`"
+            yield f"{name} shows its answer: begin it with `#| task: {lesson.number}.{step.part}`"
         if step.question and step.expected not in read_question(step.question).choices:
             yield f"the question above {name} has no right choice: mark it as `- [x] CHOICE`"
         if step.question and not (step.read_outcome or step.outcome):
             yield f"{name} answers a question, but has no @step.outcome in the checks file"
+        yield from _check_choices(lesson, step)
+
+
+def _check_choices(lesson: Lesson, step: Step) -> Iterator[str]:
+    predicted = question_before(lesson, step).names.by_words if step.question else {}
+    for words in [*predicted, *(step.why.choices if step.why else ())]:
+        if re.search(r"[^$]\{ *#[^{}]*\}$", words):
+            yield f"students would read the name in `{words}`: write it as ` {{#one-word}}`"
+    for unknown in unknown_choices(lesson, step):
+        names = ", ".join(own[0] for own in predicted.values())
+        yield (
+            f"the outcome of {describe_step(step)} returns {unknown!r}, but the choices are named "
+            f"{names}. If you reworded that choice, end its line with {{#{name_after(unknown)}}}. "
+            "If none is meant, return None"
+        )
 
 
 def _check_exercise(course: Course, folder: Path) -> Iterator[str]:

@@ -55,11 +55,17 @@ _EXPLANATION = "A later `-e` replaces an earlier one."
 _CELLS = (
     ("markdown", "# NN · TITLE\n\n*How does a container get its settings?*\n\n## 1. Variables"),
     ("code", '#| minutes: 5\n#| pulls: busybox\nimport labkit; labkit.part("NN.1")'),
-    ("code", "%%ask\nWe set `A` twice. Which value wins?\n- the first\n- [x] the last"),
+    (
+        "code",
+        "%%ask\nWe set `A` twice. Which value wins?\n- the first {#first}\n- [x] the last {#last}",
+    ),
     ("code", "#| name: twice\n%docker run --rm -e A=first -e A=last busybox printenv A"),
     ("markdown", _EXPLANATION),
     ("markdown", "**Task.** Start a busybox container `shop` with `COLOR` set to `blue`."),
-    ("code", "# Task NN.1\n%docker run -d --name shop -e COLOR=blue busybox sleep 1d"),
+    (
+        "code",
+        "#| task: NN.1\n# Task NN.1\n%docker run -d --name shop -e COLOR=blue busybox sleep 1d",
+    ),
 )
 _CHECKS = """\
 from labkit.checks import Chapter, expect_equal
@@ -70,7 +76,7 @@ task = chapter.step("Task NN.1", hint="Use `-d`, `--name` and `-e`.")
 
 @chapter.step("twice").outcome
 def winner(world):
-    return f"the {world.output.strip()}"
+    return world.output.strip()
 
 
 @task.check(title="`COLOR` is `blue`", wrong=["%docker run -d --name shop busybox sleep 1d"])

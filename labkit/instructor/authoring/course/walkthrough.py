@@ -9,8 +9,8 @@ from pathlib import Path
 from labkit.instructor.authoring.course.check import describe_step
 from labkit.instructor.authoring.course.kernel import Kernel, Shown
 from labkit.lessons.checks.card import NOT_MET
-from labkit.lessons.outline.lesson import BLANK, Gap, Lesson, Part, Step, WrongAnswer
-from labkit.records.course.markup import source_of
+from labkit.lessons.outline.lesson import Gap, Lesson, Part, Step, WrongAnswer
+from labkit.records.course.markup import BLANK, source_of
 from labkit.records.course.notebook_file import read_document
 
 _BROKEN = ("did not go as planned", "was not checked", "was not run", "differs from the chapter's")

@@ -15,10 +15,10 @@ from dataclasses import dataclass, field
 from string import ascii_uppercase
 from typing import Any
 
-from labkit.lessons.outline.lesson import Gap, Lesson, Step
+from labkit.lessons.outline.lesson import Gap, Lesson, Part, Step, read_chapter_marks
 from labkit.lessons.outline.why import Why
 from labkit.lessons.tutor.questions import read_question
-from labkit.records.course.markup import read_marks, source_of
+from labkit.records.course.markup import source_of
 from labkit.records.course.private_content import is_for_instructors, public_document
 
 FONTS_KEY = "@deathbeds/jupyterlab-fonts"
@@ -177,8 +177,6 @@ class _Builder:
                 self._title = heading[1]
                 if block.startswith("# ") and not self.slides[0].cells:
                     self.slides[0].title = self._title
-            elif block.startswith("**Other engines"):
-                self._notes.append(block)
             else:
                 self._pending.append(text_cell(block, cell))
 
@@ -197,9 +195,11 @@ class _Builder:
                 self._slide(lines).show({**cell, "source": text})
         self._pending = []
 
-    def add_part(self, cell: Mapping[str, Any], number: int) -> None:
+    def add_part(self, cell: Mapping[str, Any], part: Part) -> None:
         self.flush()
-        self._part = number
+        self._part = part.number
+        if part.other_engines:
+            self._notes.append(f"**Other engines.** {part.other_engines}")
         slide = self._slide()
         slide.show(_collapsed(cell))
         slide.notes.append(
@@ -280,9 +280,9 @@ def slides_of(lesson: Lesson, document: Mapping[str, Any]) -> list[Slide]:
     """Return the slides of a chapter. Its code cells keep their IDs, so the tutor knows them."""
     builder = _Builder(lesson)
     steps = {step.id: step for step in lesson.steps}
-    parts = {part.id: part.number for part in lesson.parts}
+    parts = {part.id: part for part in lesson.parts}
     uses_seed = any(re.search(r"\bseed\b", step.source) for step in lesson.steps)
-    for original in read_marks(document)["cells"]:
+    for original in read_chapter_marks(document)["cells"]:
         if is_for_instructors(original):
             builder.add_note(original)
             continue

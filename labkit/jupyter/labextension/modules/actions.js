@@ -19,6 +19,7 @@ import {
   indexOfHeading,
   keepPlace,
   levelInSight,
+  MARKS_ARRIVED,
   milestoneHeadings,
   milestoneInSight,
   partAt,
@@ -155,6 +156,7 @@ export class Actions {
     };
     content.activeCellChanged.connect(updateSoon);
     content.node.addEventListener("scroll", updateSoon, true);
+    content.node.addEventListener(MARKS_ARRIVED, updateSoon);
     content.node.addEventListener("pointerdown", () => {
       state.lastRun = null;
       updateSoon();

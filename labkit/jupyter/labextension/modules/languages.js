@@ -42,7 +42,7 @@ export function parseWritefile(source) {
 export function typeOf(source) {
   const written = parseWritefile(source);
   if (written) return typeOfFile(written.name);
-  const magic = /^(?:#(?: Task |\|).*\n\s*)*%%(\w+)[^\S\n]*(.*)/.exec(source);
+  const magic = /^(?:#.*\n\s*)*%%(\w+)[^\S\n]*(.*)/.exec(source);
   if (!magic) {
     const lines = source.replace(/\\\n/g, " ").split("\n");
     return lines.some((line) => line.startsWith("%")) && lines.every((line) => LINES.test(line))

@@ -2,6 +2,7 @@
 
 import { DeletedCells } from "./deleted.js";
 import { isVerdict, loadStyles } from "./elements.js";
+import { MARKS_ARRIVED, marksOf } from "./place.js";
 import { connect } from "./requests.js";
 import { chooseByNumber, foldQuestion, isPlainKey, nearestQuestion, showQuestion } from "./question.js";
 import { foldStep } from "./view_steps.js";
@@ -149,6 +150,8 @@ export async function makePlugin(loadShared) {
     if (panel.isDisposed) return;
     presentCells(panel, lesson, request);
     if (!lesson) return;
+    marksOf.set(panel, lesson);
+    panel.content.node.dispatchEvent(new Event(MARKS_ARRIVED));
     panel.content.node.addEventListener("keydown", (event) => onCommandKey(panel.content, lesson, event), true);
     panel.content.node.addEventListener("click", (event) => onEditorClick(panel.content, event));
     const warn = (error) =>

@@ -6,6 +6,11 @@ import { parseWritefile } from "./languages.js";
 
 const SAVE_DELAY_MS = 700;
 
+// A learner's cells have no marks, so the server names each notebook's tasks and levels, by cell ID.
+export const marksOf = new WeakMap();
+export const MARKS_ARRIVED = "labkit-marks";
+const taskAt = (panel, { model }) => marksOf.get(panel)?.tasks[model.id];
+
 export async function goToCell({ content }, index, align = "start") {
   if (index < 0) return;
   content.activeCellIndex = index;
@@ -57,10 +62,12 @@ export function cellsInSight(panel) {
   return [...cells];
 }
 
-function isAnswer({ model, node }) {
+function isAnswer(panel, cell) {
+  const { model, node } = cell;
   if (model.type !== "code") return false;
   return (
-    /^# Task |____/m.test(model.sharedModel.source) ||
+    taskAt(panel, cell) ||
+    model.sharedModel.source.includes("____") ||
     model.getMetadata("nbgrader")?.solution ||
     node.querySelector(".lk-card")
   );
@@ -73,7 +80,7 @@ export function answerInSight(panel) {
   const { widgets, activeCellIndex: index } = panel.content;
   // Shift+Enter stops on the text above an answer, on the answer, and below it.
   const near = [widgets[index], widgets[index + 1], widgets[index - 1]].filter((cell) => cells.includes(cell));
-  return [...near, ...cells].find(isAnswer);
+  return [...near, ...cells].find((cell) => isAnswer(panel, cell));
 }
 
 // Shows an answer with the text that asks for it. If both do not fit, the end of the text has priority.
@@ -98,15 +105,15 @@ export function stageInSight(panel) {
 
 const sourceOf = (cell) => cell.model.sharedModel.source;
 
-// Returns the levels of an exercise. Each has the cells from its heading, `## Level N`, to the next given heading.
-function levelsOf(cells) {
+// Returns the levels of an exercise. Each has the cells from its own heading to the next given one.
+function levelsOf(panel) {
   const levels = [];
   /** @type {{ number: string, incident: string, cells: object[] } | null} */
   let level = null;
-  for (const cell of cells) {
+  for (const cell of panel.content.widgets) {
+    const number = marksOf.get(panel)?.levels[cell.model.id]?.toString();
     const isGiven = cell.model.getMetadata("nbgrader") && !cell.model.getMetadata("nbgrader").solution;
-    if (isGiven && cell.model.type === "markdown" && /^## /m.test(sourceOf(cell))) {
-      const number = sourceOf(cell).match(/^## Level (\d+)/m)?.[1];
+    if (number || (isGiven && cell.model.type === "markdown" && /^## /m.test(sourceOf(cell)))) {
       level = number ? { number, incident: "", cells: [] } : null;
       if (level) levels.push(level);
     }
@@ -128,11 +135,10 @@ export function levelInSight(panel, lastRun) {
   const cells = visible.length
     ? [...selected.filter((cell) => visible.includes(cell)), ...cellsInSight(panel)]
     : selected;
-  const levels = levelsOf(widgets);
+  const levels = levelsOf(panel);
   return cells.map((cell) => levels.find((level) => level.cells.includes(cell))).find(Boolean);
 }
 
-const EDITS_FILE = /^# Task \S+: edit (\w[\w./-]*\w)/;
 const PLAIN_PATH = /^\w[\w./-]*$/;
 
 // Returns the file that the task in sight writes or edits, with the text that its cell gives to start from.
@@ -144,11 +150,11 @@ export function fileInSight(panel) {
   const sectionOf = (cell) => widgets.slice(0, widgets.indexOf(cell) + 1).findLast(isHeading);
   for (const cell of cells) {
     const { source } = cell.model.sharedModel;
-    const [, edited] = source.match(EDITS_FILE) ?? [];
+    const { caption, edited_file: edited } = taskAt(panel, cell) ?? {};
     const { name = edited, appends = false, body = "" } = (edited ? null : parseWritefile(source)) ?? {};
     if (!name || appends || !PLAIN_PATH.test(name)) continue;
     if (name.includes("/.") || sectionOf(cell) !== sectionOf(cells[0])) continue;
-    const content = body.replace(/^# Task .*\n/, "").trimEnd();
+    const content = (caption && body.startsWith(`${caption}\n`) ? body.slice(caption.length + 1) : body).trimEnd();
     return { name, content: ["", "____"].includes(content) ? "" : `${content}\n` };
   }
   return null;

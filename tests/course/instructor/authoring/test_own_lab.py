@@ -13,10 +13,9 @@ import pytest
 from labkit.base.lab.paths import LabPaths
 from labkit.jupyter.server.workloads import lesson_workloads
 from labkit.lessons.copy.learner_copy import copy_course
-from labkit.lessons.outline.lesson import BLANK
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.lessons.tutor.journal import journal_path
-from labkit.records.course.markup import source_of
+from labkit.records.course.markup import BLANK, source_of
 from labkit.records.labs.labs import all_labs
 from tests.course.conftest import objects, remove_everything, temporary_lab
 from tests.course.test_updated_copies import run_release

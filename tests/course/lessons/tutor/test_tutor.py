@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from labkit.lessons.outline.lesson import BLANK, learners_form
-from labkit.records.course.markup import source_of
+from labkit.lessons.outline.lesson import learners_form
+from labkit.records.course.markup import BLANK, source_of
 from tests.course.conftest import clients
 from tests.support.learners.kernel import Kernel
 

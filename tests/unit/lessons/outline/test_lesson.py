@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from labkit.lessons.outline.lesson import BLANK, learners_form, other_engines_note, read_lesson
+from labkit.lessons.outline.lesson import learners_form, read_lesson
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.lessons.tutor.journal import ChapterJournal
 from labkit.records.course.course_directory import course_files
-from labkit.records.course.markup import source_of
+from labkit.records.course.markup import BLANK, source_of
 
 CHAPTERS = sorted((course_files() / "notebooks").glob("*.ipynb"))
 
@@ -126,9 +126,10 @@ def test_a_task_is_recognised_whatever_the_learner_types():
 
 
 @pytest.mark.parametrize("path", CHAPTERS, ids=lambda path: path.stem)
-def test_the_paragraph_on_other_engines_is_not_in_the_learners_copy(path: Path):
+def test_the_note_on_other_engines_is_not_in_the_learners_copy(path: Path):
     document = json.loads(path.read_text(encoding="utf-8"))
     opening = source_of(learners_form(document)["cells"][0])
-    assert bool(other_engines_note(document)) == ("**Other engines.**" in json.dumps(document))
-    assert "Other engines" not in opening
+    note = read_lesson("", document).parts[0].other_engines
+    assert bool(note) == ("#| other engines:" in json.dumps(document))
+    assert "other engines" not in json.dumps(learners_form(document)["cells"][:3]).lower()
     assert "**Objectives.**" in opening or "**Objectives.**" not in json.dumps(document)

@@ -1,21 +1,30 @@
-"""An answer is stored as the text of its choice, and still counts after that is reworded."""
+"""An answer is stored under the name of its choice, and still counts after that is reworded."""
 
-import json
 from pathlib import Path
 
 import pytest
+from nbformat.v4 import new_code_cell, new_markdown_cell, new_notebook, writes
 
+from labkit.jupyter.server.open_notebook import answer_question, describe_notebook
+from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.outline.lesson import read_lesson
 from labkit.lessons.outline.navigation import Navigation
-from labkit.lessons.progress import rewording
 from labkit.lessons.progress.export import _collect
 from labkit.lessons.progress.review import cards
-from labkit.lessons.progress.store import finished, record_part, record_step, store_judged_choice
+from labkit.lessons.progress.store import (
+    finished,
+    record_part,
+    record_step,
+    store_judged_choice,
+    store_prediction,
+)
+from labkit.lessons.tutor.chapter_checks import load_lesson
+from labkit.records.course.answers_directory import answers_of_copy
+from labkit.records.course.choices import name_after
 from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import course_files
 from labkit.records.course.files import chapter_document
 
-REWORDED = json.loads(Path(rewording.__file__).with_suffix(".json").read_text())["choices"]
 # The right choice and a wrong one, as 0.9.0 had them.
 WEBHOOK = "24/3f715681"
 RIGHT = "The API server does not know what the rule is"
@@ -32,13 +41,6 @@ def lesson_of(key):
     return read_lesson(key[:2], chapter_document(key[:2]))
 
 
-@pytest.mark.parametrize("key", REWORDED)
-def test_each_earlier_choice_leads_to_one_of_today(key):
-    choices = lesson_of(key).whys[key[3:]].choices
-    assert set(REWORDED[key].values()) <= set(choices)
-    assert not set(REWORDED[key]) & set(choices)
-
-
 @pytest.mark.parametrize(("answer", "is_right"), [(RIGHT, True), (WRONG, False)])
 def test_the_review_and_the_class_report_judge_an_earlier_answer_as_before(answer, is_right):
     store_judged_choice(WEBHOOK, answer)
@@ -49,10 +51,51 @@ def test_the_review_and_the_class_report_judge_an_earlier_answer_as_before(answe
     assert (reported.chosen == reported.expected) == is_right
 
 
-def test_an_instructors_copy_with_the_earlier_wording_keeps_its_answers():
-    assert rewording.chosen_among((RIGHT, WRONG), WEBHOOK, RIGHT) == RIGHT
-    assert rewording.chosen_among((RIGHT, WRONG), WEBHOOK, "something else") is None
-    assert rewording.chosen_among((RIGHT, WRONG), WEBHOOK, ["damaged"]) is None
+def write_chapter(course, question, why):
+    cells = [
+        new_markdown_cell("# 30 · Guests\n\n## 1. A guest book", id="title"),
+        new_code_cell('import labkit; labkit.part("30.1")', id="part"),
+        new_code_cell(f"%%ask\n{question}", id="ask"),
+        new_code_cell("print('Ben')", id="step"),
+        new_code_cell(f"%%why\n{why}", id="why"),
+    ]
+    (course / "notebooks").mkdir(parents=True, exist_ok=True)
+    (course / "notebooks/30-guests.ipynb").write_text(writes(new_notebook(cells=cells)))
+    week = '[[week]]\ntitle = "One"\nchapters = ["30-guests"]\n'
+    (course / "course.toml").write_text(f'id = "guests"\ntitle = "Guests"\n{week}')
+
+
+@pytest.mark.parametrize("is_stored_as_words", [False, True], ids=["today", "by 0.11"])
+def test_answers_survive_a_translation_that_reorders_the_choices(is_stored_as_words):
+    course, cause = Path("course").absolute(), "Each container begins with the files of its image"
+    why = f"Why?\n- [x] {cause}\n  Yes.\n- Ada has left\n  No."
+    write_chapter(course, "Who?\n- Ada and Ben\n- [x] only Ben", why)
+    copy = copy_course(Path("copy").absolute(), course).folder
+    notebook = copy / "notebooks/30-guests.ipynb"
+    if is_stored_as_words:
+        with answers_of_copy(copy):
+            store_prediction("30/ask", "Ada and Ben")
+            store_judged_choice("30/why", cause)
+    else:
+        answer_question(notebook, "ask", "Ada and Ben")
+        answer_question(notebook, "why", cause)
+
+    why = "Warum?\n- Ada ist fort {#ada-has-left}\n  Nein.\n- [x] Das Image {#NAME}\n  Ja."
+    question = "Wer?\n- [x] nur Ben {#only-ben}\n- Ada und Ben {#ada-and-ben}"
+    write_chapter(course, question, why.replace("NAME", name_after(cause)))
+
+    chosen = [question["chosen"] for question in describe_notebook(notebook)["questions"]]
+    assert chosen == ["Ada und Ben", "Das Image"]
+    with answers_of_copy(copy):
+        assert {c.key: c.was_right for c in cards(course)} == {"30/ask": False, "30/why": True}
+        lesson = load_lesson("30", course / "notebooks/30-guests.ipynb")
+        sent = _collect([lesson], Navigation(load_course(course))).predictions
+    assert {answer.choices[answer.chosen] for answer in sent} == set(chosen)
+
+
+def test_a_right_choice_that_has_no_successor_still_counts_as_right():
+    store_prediction("14/7cd3d384", "about 10")
+    assert [card.was_right for card in cards(course_files())] == [True]
 
 
 @pytest.mark.parametrize(

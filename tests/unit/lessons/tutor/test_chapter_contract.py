@@ -10,7 +10,8 @@ from types import SimpleNamespace
 import pytest
 from IPython.core.inputtransformer2 import TransformerManager
 
-from labkit.lessons.outline.lesson import Gap, other_engines_note, read_lesson
+from labkit.lessons.outline.lesson import Gap, read_lesson
+from labkit.lessons.outline.question import question_before
 from labkit.lessons.tutor.attempt import Attempt
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.lessons.tutor.needs import describe_need
@@ -19,6 +20,8 @@ from labkit.lessons.tutor.waits import with_waits
 from labkit.records.course.course_directory import course_files
 from labkit.records.course.files import chapter_document, chapter_path
 from labkit.records.course.markup import source_of
+from labkit.records.course.notebook_file import read_document
+from labkit.records.course.upgrade_marks import upgrade_chapter
 
 pytestmark = pytest.mark.long
 
@@ -56,11 +59,17 @@ def test_no_code_that_judges_is_in_the_notebook(number):
 
 
 @each_chapter
+def test_every_choice_has_a_name_and_no_word_stands_for_a_mark(number):
+    document = read_document(chapter_path(number))
+    assert upgrade_chapter(document) == document
+
+
+@each_chapter
 def test_the_checks_file_addresses_steps_by_name_or_task_label(number):
     source = chapter_path(number).with_suffix(".checks.py").read_text()
     keys = set(re.findall(r'chapter\.step\(\s*"(.+?)"', source))
     assert keys
-    assert keys <= {step.name or step.task.removeprefix("# ") for step in steps_of(number)}
+    assert keys <= {step.name or step.task for step in steps_of(number)}
 
 
 @each_chapter
@@ -80,13 +89,14 @@ def test_an_unrelated_output_does_not_prove_a_prediction(number):
             outcome = None
             with suppress(Exception):  # the tutor takes that for no outcome
                 outcome = step.read_outcome(world)
-            assert outcome != step.expected, step.id
+            names = question_before(load_lesson(number), step).names
+            assert names.words_of(str(outcome)) != step.expected, step.id
 
 
 @each_chapter
 def test_a_chapter_that_skips_cells_on_another_engine_says_so(number):
     if any("lab" in step.needs.split() for step in steps_of(number)):
-        assert "the lab" in other_engines_note(chapter_document(number))
+        assert "the lab" in load_lesson(number).parts[0].other_engines
 
 
 @each_chapter

@@ -8,7 +8,7 @@ import re
 import pytest
 from IPython.core.inputtransformer2 import TransformerManager
 
-from labkit.lessons.outline.lesson import without_task_label
+from labkit.lessons.outline.lesson import without_opening_comment
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.records.course.course_directory import course_files
 from labkit.records.course.files import chapter_document
@@ -22,7 +22,7 @@ NUMBERS = sorted(path.name[:2] for path in (course_files() / "notebooks").glob("
 def names_in(source: str) -> tuple[set[str], set[str]]:
     """Return the names that a cell binds, and those that its Python or its `{…}` reads."""
     bound, read = set(), set(re.findall(r"(?<![{$])\{([a-z_]\w*)[}\[.]", source))
-    code = without_task_label(source)
+    code = without_opening_comment(source)
     for node in ast.walk(ast.parse(TransformerManager().transform_cell(code))):
         if isinstance(node, ast.Name):
             (read if isinstance(node.ctx, ast.Load) else bound).add(node.id)

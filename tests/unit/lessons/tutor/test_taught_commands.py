@@ -17,7 +17,7 @@ from labkit.practice.drills.scripts import command_lines
 from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import builtin_course
 from labkit.records.course.files import chapter_document
-from labkit.records.course.markup import OPTIONAL, is_on_route, source_of
+from labkit.records.course.markup import is_on_route, source_of
 from tests.tools.incidents import EXERCISES, incidents_of
 
 pytestmark = pytest.mark.long
@@ -104,7 +104,7 @@ def taught_up_to(number):
         elif is_on_route(cell, ""):
             for line in source.splitlines():
                 if line.startswith("## "):
-                    is_required = OPTIONAL not in line and "Summary" not in line
+                    is_required = "(optional)" not in line and "Summary" not in line
                 lines += line.split("`")[1::2] if is_required else ()
     taught = set()
     for line in lines:

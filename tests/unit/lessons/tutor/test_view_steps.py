@@ -20,7 +20,14 @@ WAIT = Wait("the election", "lab raft", until="leader")
 CRASH = Step("crash", 1, "%lab chaos kill a", actions=("chaos kill a",), waits=(WAIT,))
 CREATE = Step("create", 1, "%docker volume create data")
 LIST = Step("list", 1, "%docker volume ls")
-TASK = Step("task", 1, "# Task 99.1\n%docker volume rm data", Gap("%docker volume rm data"))
+TASK = Step(
+    "task",
+    1,
+    "# Task 99.1\n%docker volume rm data",
+    Gap("%docker volume rm data"),
+    task="Task 99.1",
+    caption="# Task 99.1",
+)
 
 
 @pytest.fixture(autouse=True)

@@ -19,7 +19,7 @@ from labkit.lessons.outline.lesson import Lesson, Step
 from labkit.lessons.outline.question import question_before
 from labkit.lessons.tutor.predictions import Outcome
 from labkit.lessons.tutor.why_question import why_html
-from labkit.records.course.markup import source_of
+from labkit.records.course.markup import source_of, tags_of
 from labkit.records.course.pictures import source_with_pictures
 from labkit.views.common.output import NEEDS_TERMINAL
 from labkit.views.common.style import CSS, as_code
@@ -55,11 +55,6 @@ def code_block(source: str) -> str:
     """Return a cell's source as a block of Markdown."""
     fence = "`" * max([3, *(len(run) + 1 for run in re.findall("`+", source))])
     return f"{fence}ipython\n{source}\n{fence}"
-
-
-def _tags(cell: Cell) -> Sequence[str]:
-    tags: Sequence[str] = cell.get("metadata", {}).get("tags", ())
-    return tags
 
 
 def _question_html(fallback: str, **traits: object) -> str:
@@ -113,22 +108,22 @@ class ChapterText:
     def _is_answer(self, cell: Cell) -> bool:
         """Return whether a cell may name the result of the step above it."""
         is_why = cell.get("id") in self._lesson.whys
-        return is_why or "explanation" in _tags(cell) or source_of(cell).startswith("%%outcome")
+        return is_why or "explanation" in tags_of(cell) or source_of(cell).startswith("%%outcome")
 
     def _other_cell(self, cell: Cell) -> list[str]:
         cell_id = cell.get("id", "")
         if cell["cell_type"] == "markdown":
             text = source_with_pictures(cell)
-            if "try-in-lab" not in _tags(cell):
+            if "try-in-lab" not in tags_of(cell):
                 return [text]
             invitation, *next_section = _LATER_HEADING.split(text, maxsplit=1)
             return [invitation, self._embed(_TRY_IN_LAB), *next_section]
-        if cell["cell_type"] != "code" or "parameters" in _tags(cell):
+        if cell["cell_type"] != "code" or "parameters" in tags_of(cell):
             return []
         if part := self._parts.get(cell_id):  # as students see it; its other code prepares the lab
-            return [
-                code_block(f'import labkit; labkit.learn("{self._lesson.number}.{part.number}")')
-            ]
+            call = f'import labkit; labkit.learn("{self._lesson.number}.{part.number}")'
+            note = [f"**Other engines.** {part.other_engines}"] if part.other_engines else []
+            return [*note, code_block(call)]
         if why := self._lesson.whys.get(cell_id):
             traits = {"question": why.question, "choices": why.choices, "verdicts": why.verdicts}
             return [self._embed(_question_html(why_html(why), **traits))]
@@ -139,7 +134,7 @@ class ChapterText:
         return [code_block(source_of(cell)), *self._outputs(cell_id)]
 
     def _prediction(self, step: Step) -> str:
-        _, question, choices = question_before(self._lesson, step)
+        _, question, choices, _ = question_before(self._lesson, step)
         items = "".join(f"<li>{as_code(choice)}</li>" for choice in choices)
         fallback = f"<p><strong>Predict:</strong> {as_code(question)}</p><ul>{items}</ul>"
         return _question_html(

@@ -17,12 +17,12 @@ from labkit.instructor.authoring.course.site.figures import OpeningScene
 from labkit.instructor.authoring.course.site.pages import Menu, Pages
 from labkit.instructor.authoring.course.site.run import Run, kept_run
 from labkit.lessons.outline.index import ChapterInfo, exercise_title, lesson_of
-from labkit.lessons.outline.lesson import Lesson
+from labkit.lessons.outline.lesson import Lesson, read_chapter_marks
 from labkit.lessons.outline.navigation import Navigation
 from labkit.records.course.course_config import Course, Section
 from labkit.records.course.links import AGENTS, links_in, supporting_files
 from labkit.records.course.markdown import escape_markdown
-from labkit.records.course.markup import is_on_route, read_marks, source_of
+from labkit.records.course.markup import is_on_route, source_of
 from labkit.records.course.notebook_file import read_document
 from labkit.records.course.pictures import source_with_pictures
 from labkit.records.course.schedule import week_dates
@@ -145,7 +145,7 @@ class CoursePages:
         run = kept_run(chapter.notebook, self._runs)
         text = ChapterText(self._pages, lesson_of(chapter), run)
         self._samples += [(sample, chapter) for sample in text.figures.samples]
-        document = read_marks(read_document(chapter.notebook))
+        document = read_chapter_marks(read_document(chapter.notebook))
         whole = self._navigation.without_other_routes(document)
         cells = self._navigation.add_to(chapter.number, whole)["cells"]
         body = _with_notice(text.markdown(cells), _notice(run))
