@@ -61,16 +61,17 @@ def write_chapter(course, question, why):
     ]
     (course / "notebooks").mkdir(parents=True, exist_ok=True)
     (course / "notebooks/30-guests.ipynb").write_text(writes(new_notebook(cells=cells)))
-    week = '[[week]]\ntitle = "One"\nchapters = ["30-guests"]\n'
+    week = '[[weeks]]\nchapters = ["30-guests"]\n'
     (course / "course.toml").write_text(f'id = "guests"\ntitle = "Guests"\n{week}')
 
 
 @pytest.mark.parametrize("is_stored_as_words", [False, True], ids=["today", "by 0.11"])
-def test_answers_survive_a_translation_that_reorders_the_choices(is_stored_as_words):
+def test_answers_survive_a_translation_that_reorders_the_choices(is_stored_as_words, monkeypatch):
     course, cause = Path("course").absolute(), "Each container begins with the files of its image"
     why = f"Why?\n- [x] {cause}\n  Yes.\n- Ada has left\n  No."
     write_chapter(course, "Who?\n- Ada and Ben\n- [x] only Ben", why)
-    copy = copy_course(Path("copy").absolute(), course).folder
+    monkeypatch.setenv("LABKIT_COURSE", str(course))
+    copy = copy_course(Path("copy").absolute()).folder
     notebook = copy / "notebooks/30-guests.ipynb"
     if is_stored_as_words:
         with answers_of_copy(copy):
