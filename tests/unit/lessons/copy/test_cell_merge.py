@@ -65,6 +65,7 @@ def test_an_update_takes_the_courses_changes_and_keeps_the_learners(
         ("f(____)", "f(1)", "g(____, '____')", "g(1, '____')"),
         ("f(____)", "f(1)", "# Task 01.1\ng(____)", "# Task 01.1\ng(1)"),
         ("f(____)", "f(1)", "# Task 01.1\n____", "# Task 01.1\nf(1)"),
+        ("# Task 01.1\n____", "# Task 01.1\nf(1)", "# Aufgabe\n____", "# Aufgabe\nf(1)"),
         ("f(____)", "g(1)", "g(____)", "g(1)"),
         ("f(____)", "g(1) + 2", "g(____)", None),
         ("f(____)", "h(1)", "g(____)", None),
