@@ -23,22 +23,31 @@ _Cell = Mapping[str, Any]
 _Cells = Mapping[str, str]
 
 
-def merge_chapter(theirs: Sequence[_Cell], ours: Sequence[_Cell], given: _Cells) -> list[_Cell]:
+def merge_chapter(
+    theirs: Sequence[_Cell],
+    ours: Sequence[_Cell],
+    given: _Cells,
+    edited_files: _Cells | None = None,
+) -> list[_Cell]:
     """Return the new chapter with the learner's answers in its gaps, and their own cells.
 
     An edit that has no place in it becomes a note, so that it is kept but does not run.
+    `edited_files` has the file that a task's `#| edit:` names, by cell ID.
     """
     new = {_id(cell): cell for cell in ours}
     cells: list[_Cell] = []
     for cell in theirs:
         original, successor = given.get(_id(cell)), new.get(_id(cell))
+        edited_file = (edited_files or {}).get(_id(cell), "")
         if original in (None, _hash(cell)):
             cells.append(cell)
         elif successor is None:
             cells.append(_as_note(cell, "a cell that the chapter no longer has"))
         elif _hash(successor) in (original, _hash(cell)):
             cells.append(cell)
-        elif source := _refilled(source_of(cell), given[_id(cell)], source_of(successor)):
+        elif source := _refilled(
+            source_of(cell), given[_id(cell)], source_of(successor), edited_file
+        ):
             cells.append({**cell, "source": source})
         else:
             cells += [successor, _as_note(cell, "the cell above, before it was updated")]
@@ -48,7 +57,7 @@ def merge_chapter(theirs: Sequence[_Cell], ours: Sequence[_Cell], given: _Cells)
     return merge(cells, ours, {ident: given[ident] for ident in given.keys() - returning})
 
 
-def _refilled(filled: str, original: str, template: str) -> str:
+def _refilled(filled: str, original: str, template: str, edited_file: str) -> str:
     """Return `template` with the answer from `filled` in its gap, or "" if there is none.
 
     Only the hash `original` of the unfilled cell was recorded, so each span of `filled` is tried
@@ -61,7 +70,7 @@ def _refilled(filled: str, original: str, template: str) -> str:
         # The whole cell is now the answer, so that includes the text around its earlier gap.
         answer = _without_caption(filled, original, before)
         written = parse_writefile(answer)
-        if written and not written.appends and written.name in re.findall(r"[\w./-]*\w", before):
+        if written and not written.appends and written.name == edited_file:
             return ""  # it would replace a file that the chapter now provides
         return before + answer
     for text in dict.fromkeys((filled, filled.rstrip())):

@@ -57,7 +57,7 @@ from labkit.lessons.copy.manifest import (
 )
 from labkit.lessons.copy.start_page import start_page
 from labkit.lessons.copy.upgrade import upgrade_hashes, upgrade_manifest
-from labkit.lessons.outline.lesson import learners_form
+from labkit.lessons.outline.lesson import learners_form, read_lesson
 from labkit.lessons.outline.navigation import Navigation
 from labkit.lessons.progress.store import (
     chosen_route,
@@ -440,7 +440,7 @@ def _sync_notebook(
         return
     elif manifest.files.get(name) == revision:
         return
-    elif cells := _merged(name, theirs["cells"], ours, given, _is_superseded(path, original)):
+    elif cells := _merged(name, path, original, theirs["cells"], ours, given):
         # In a chapter, the correction replaces the cell, and the learner's version becomes a note.
         if is_exercise and (positions := unapplied_corrections(cells, ours, given)):
             _sync_notebook(beside, original, document, manifest, result)
@@ -473,7 +473,12 @@ def _is_superseded(path: Path, original: Path) -> bool:
 
 
 def _merged(
-    name: str, theirs: list[Any], ours: list[Any], given: Mapping[str, str], is_superseded: bool
+    name: str,
+    path: Path,
+    original: Path,
+    theirs: list[Any],
+    ours: list[Any],
+    given: Mapping[str, str],
 ) -> list[Mapping[str, Any]] | None:
     """Return the cells of an updated notebook, or None if both versions must be kept."""
     ids = hashes(theirs).keys()
@@ -484,8 +489,9 @@ def _merged(
     if ids.isdisjoint(given):  # the IDs were replaced, or the manifest is lost
         return None
     if name.startswith("notebooks/"):
-        return merge_chapter(theirs, ours, given)
-    if is_superseded and any(has_work(cell, given) for cell in theirs):
+        steps = read_lesson("", public_document(read_document(original))).steps
+        return merge_chapter(theirs, ours, given, {step.id: step.edited_file for step in steps})
+    if _is_superseded(path, original) and any(has_work(cell, given) for cell in theirs):
         return None
     return merge(theirs, ours, given) if is_work_unaffected(theirs, ours, given) else None
 

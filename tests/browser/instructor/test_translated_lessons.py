@@ -22,10 +22,11 @@ def test_a_student_works_in_a_german_chapter_and_exercise(browser):
         with Learner(browser, lab, f"preview/notebooks/{NAME}.ipynb") as student:
             student.wait_for_notebook(f"preview/notebooks/{NAME}.ipynb")
             student.run("labkit.learn")
+            student.run("docker pull")
             student.select("%%ask")
             student.page.get_by_label("er endet sofort").check()
             student.see("Saved. Now try it")
-            student.run("^%docker run")
+            student.run("--name default-shell")
             student.see("Result: er endet sofort — as you predicted.")
             student.picture("german-prediction")
             student.run("# Deine Lösung", "# Deine Lösung\n%docker ps")

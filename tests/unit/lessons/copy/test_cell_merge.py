@@ -80,14 +80,12 @@ def test_an_answer_moves_into_the_new_gap_if_it_can_be_found(old, filled, new, e
         assert filled in merged[1]["source"]
 
 
-@pytest.mark.parametrize(
-    ("label", "cell_type"),
-    [("write shop.yaml", "code"), ("edit shop.yaml, and apply it here", "markdown")],
-)
-def test_an_answer_becomes_a_note_if_it_would_replace_a_given_file(label, cell_type):
+@pytest.mark.parametrize(("edited", "cell_type"), [("", "code"), ("shop.yaml", "markdown")])
+def test_an_answer_becomes_a_note_if_it_would_replace_a_given_file(edited, cell_type):
     start = "%%writefile shop.yaml\n# Task 26.2\n"
-    learner, course = cell("a", f"{start}kind: Pod"), cell("a", f"# Task 26.2: {label}\n____")
-    merged = merge_chapter([learner], [course], hashes([cell("a", f"{start}____")]))
+    learner, course = cell("a", f"{start}kind: Pod"), cell("a", "# Task 26.2: shop.yaml\n____")
+    given = hashes([cell("a", f"{start}____")])
+    merged = merge_chapter([learner], [course], given, {"a": edited})
     assert [item["cell_type"] for item in merged if "kind: Pod" in item["source"]] == [cell_type]
 
 

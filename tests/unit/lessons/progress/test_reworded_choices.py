@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 from nbformat.v4 import new_code_cell, new_markdown_cell, new_notebook, writes
 
+from labkit.instructor.authoring.course.publish import write_preview
 from labkit.jupyter.server.open_notebook import answer_question, describe_notebook
-from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.outline.lesson import read_lesson
 from labkit.lessons.outline.navigation import Navigation
 from labkit.lessons.progress.export import _collect
@@ -66,12 +66,11 @@ def write_chapter(course, question, why):
 
 
 @pytest.mark.parametrize("is_stored_as_words", [False, True], ids=["today", "by 0.11"])
-def test_answers_survive_a_translation_that_reorders_the_choices(is_stored_as_words, monkeypatch):
+def test_answers_survive_a_translation_that_reorders_the_choices(is_stored_as_words):
     course, cause = Path("course").absolute(), "Each container begins with the files of its image"
     why = f"Why?\n- [x] {cause}\n  Yes.\n- Ada has left\n  No."
     write_chapter(course, "Who?\n- Ada and Ben\n- [x] only Ben", why)
-    monkeypatch.setenv("LABKIT_COURSE", str(course))
-    copy = copy_course(Path("copy").absolute()).folder
+    copy = write_preview(load_course(course), Path("copy").absolute()).folder
     notebook = copy / "notebooks/30-guests.ipynb"
     if is_stored_as_words:
         with answers_of_copy(copy):
@@ -84,6 +83,7 @@ def test_answers_survive_a_translation_that_reorders_the_choices(is_stored_as_wo
     why = "Warum?\n- Ada ist fort {#ada-has-left}\n  Nein.\n- [x] Das Image {#NAME}\n  Ja."
     question = "Wer?\n- [x] nur Ben {#only-ben}\n- Ada und Ben {#ada-and-ben}"
     write_chapter(course, question, why.replace("NAME", name_after(cause)))
+    write_preview(load_course(course), copy)
 
     chosen = [question["chosen"] for question in describe_notebook(notebook)["questions"]]
     assert chosen == ["Ada und Ben", "Das Image"]
