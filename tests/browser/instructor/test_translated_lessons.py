@@ -15,6 +15,10 @@ def test_a_student_works_in_a_german_chapter_and_exercise(browser):
     with running_lab() as lab:
         for line in ("new .", f"edit chapter {NAME}", f"edit exercise {NAME}"):
             lab.labkit(f"course {line}")
+        settings = lab.folder / "course.toml"
+        chapters = ["labkit:00-why-containers", "labkit:01-what-is-a-container", NAME]
+        week = f"[[weeks]]\ndate = 2020-01-06\ndue = 2020-01-12\nchapters = {chapters}\n"
+        settings.write_text(settings.read_text().split("[[weeks]]")[0] + week)
         for pattern in (f"notebooks/{NAME}.ipynb", f"exercises/{NAME}/*.ipynb"):
             for notebook in lab.folder.glob(pattern):
                 translate(notebook)
@@ -41,3 +45,5 @@ def test_a_student_works_in_a_german_chapter_and_exercise(browser):
             student.show_panel()
             student.see("On screen: Level 2")
             student.picture("german-level")
+            # Chapter 01 is folded, but its exercise has a deadline.
+            assert student.panel.get_by_role("button", name="Exercise").count() == 2

@@ -42,6 +42,8 @@ const countDone = (parts) => parts.filter((part) => part.is_done).length;
 const counted = (parts) => parts.filter((part) => part.is_done || !(part.is_optional || part.is_skipped));
 const shareDone = (part) => (part.is_done ? 1 : part.progress);
 const milestoneTitle = ({ number, title }) => `Milestone ${number} · ${title}`;
+const hasDeadline = ({ due, chapters, exercises }) =>
+  Boolean(due) && (exercises.length > 0 || chapters.some(({ exercise }) => exercise));
 const dueText = (section) => section?.due && `${section.is_past_due ? "Was due" : "Due"} ${section.due}`;
 
 // The panel is narrow, so a row does not repeat the heading above it.
@@ -104,14 +106,14 @@ export function sectionsOnRoute({ outline, lesson }) {
   const position = ({ number }) => (numbers?.includes(number) ? numbers.indexOf(number) : (numbers?.length ?? 0));
   return outline.sections.map((section) => ({
     ...section,
-    exercises: section.exercises.filter(showsExercise),
+    exercises: section.exercises.filter((exercise) => section.due || showsExercise(exercise)),
     chapters: section.chapters
       .filter(showsChapter)
       .sort((first, second) => position(first) - position(second))
       .map((chapter) => ({
         ...chapter,
         parts: chapter.parts.filter((part) => !part.is_skipped || isBegun(part)),
-        exercise: chapter.exercise && showsExercise(chapter.exercise) ? chapter.exercise : undefined,
+        exercise: chapter.exercise && (section.due || showsExercise(chapter.exercise)) ? chapter.exercise : undefined,
       })),
   }));
 }
@@ -443,7 +445,8 @@ export class PanelView {
       ...(this.#showsOffRoute ? sections : onRoute).flatMap((section, index) => {
         // A section that has no lessons at all is a week that is still to come.
         const isOffRoute = countRows([sections[index]]) > 0 && countRows([section]) === 0;
-        return isOffRoute && !section.due ? [] : this.#section(section);
+        const isDue = hasDeadline(sections[index]);
+        return isOffRoute && !isDue ? [] : this.#section(section, isDue);
       }),
       offRoute,
       choices.length > 1 && text("div.lkp-choice.lkp-routes", choices),
@@ -452,17 +455,18 @@ export class PanelView {
   }
 
   /** @param {Section} section */
-  #section(section) {
+  #section(section, isDue) {
     return [
       text("div.lkp-group", text("h3", section.title), text("span.lkp-muted", section.release)),
-      section.due && text("p.lkp-muted", dueText(section)),
-      ...section.chapters.map((chapter) => this.#chapter(chapter)),
+      isDue && text("p.lkp-muted", dueText(section)),
+      ...section.chapters.map((chapter) => this.#chapter(chapter, isDue)),
       ...section.exercises.map((exercise) => this.#exercise(exercise, titleWithin(section, exercise))),
     ];
   }
 
+  // An exercise that has a deadline is shown also below a folded chapter.
   /** @param {Chapter} chapter */
-  #chapter(chapter) {
+  #chapter(chapter, isDue) {
     const { path, title, parts, exercise } = chapter;
     const current = this.course.lesson ?? this.course.lastVisited;
     const isCurrent = Boolean(current) && [path, exercise?.path].includes((current?.listed ?? current)?.path);
@@ -474,7 +478,7 @@ export class PanelView {
     const fold = button("lkp-fold", "", toggle, { "aria-label": `Parts of ${title}`, "aria-expanded": String(isOpen) });
     const mark = exercise && markOf(exercise, this.course.outline);
     const icon = ring(counted(parts).reduce((sum, part) => sum + shareDone(part), 0) / counted(parts).length);
-    const link = row(path, this.act("open", chapter), icon, title, !isOpen && mark && shortMarkText(mark));
+    const link = row(path, this.act("open", chapter), icon, title, !isOpen && !isDue && mark && shortMarkText(mark));
     const rows = parts.map((part) => {
       const progress = ring(shareDone(part));
       const remark = part.is_skipped ? "off route" : `${part.minutes} min`;
@@ -484,7 +488,8 @@ export class PanelView {
     return text(
       "div",
       element("div.lkp-chapter", { "aria-current": isCurrent }, link, fold),
-      isOpen && text("div.lkp-parts", rows, exercise && this.#exercise(exercise, "Exercise")),
+      isOpen && text("div.lkp-parts", rows),
+      exercise && (isOpen || isDue) && text("div.lkp-parts", this.#exercise(exercise, "Exercise")),
       text(
         "div.lkp-parts",
         milestones.map((step) => this.#milestone(step)),
