@@ -1,28 +1,31 @@
-"""A click on the review page, by the size of the class.
+"""Opening a directory of grades, and a decision, by the size of the class.
 
     python -m tests.bench.bench_review [--students 30,300,1500]
 
-Every student has code of their own, and a correction has lowered a third of the marks. A click is
-the decision and the page that follows it. Prints seconds and their growth; asserts no time.
+Every student is on Moodle's worksheet and has code of their own, and a correction has lowered a
+third of the marks. Opening is all that the first page needs: the record, every mark, and the cases.
+Prints seconds of CPU, and ratios within this run; asserts no time.
 """
 
 import argparse
 import random
-import re
 import statistics
 import tempfile
-import threading
 import time
+from concurrent.futures import ProcessPoolExecutor
 from dataclasses import replace
+from multiprocessing import get_context
 from pathlib import Path
-from urllib.parse import urlencode
-from urllib.request import ProxyHandler, build_opener
 
 from labkit.grading.reports.result import Result
+from labkit.grading.submissions.origin import Origin
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.gradebook.lms.roster import parse_roster
+from labkit.instructor.gradebook.operations.cases import decide, open_cases, options
+from labkit.instructor.gradebook.operations.outcome import undo
 from labkit.instructor.gradebook.publication import Publisher
 from labkit.instructor.gradebook.record.facts import Checks, Replay, Upload
-from labkit.instructor.gradebook.review_server import ReviewServer
+from labkit.instructor.gradebook.sheet_intake import sheet_facts
 
 CLICKS = 9
 WORDS = "run volume network exec logs inspect stop build -d -v -p --rm --name | ( ) = [ ] :"
@@ -53,41 +56,48 @@ def result(student, score, rng):
 
 
 def write_class(out, count):
-    rng, facts = (
-        random.Random(count),
-        [Checks(exercise="07-volumes", title="Volumes", conditions="now")],
-    )
-    for number in range(count):
-        last = result(f"student-{number}", rng.randrange(9), rng)
+    rng = random.Random(count)
+    facts = [Checks(exercise="07-volumes", title="Volumes", conditions="now")]
+    rows = [
+        "Identifier,Full name,Email address,Status,Grade,Maximum grade,Last modified (submission)"
+    ]
+    for number in range(1, count + 1):
+        origin = Origin("moodle", str(number), f"Student No{number}")
+        last = result(f"{origin.name}_{number}", rng.randrange(9), rng)
         before = replace(last, score=last.score + (number % 3 == 0))
         facts += [
-            Upload(student=last.student, work="w"),
+            Upload(student=last.student, work="w", origin=origin),
             Replay(work="w", result=before),
             Replay(work="w", result=last, cause="corrected"),
         ]
-    GradeDirectory(out).add(*facts)
+        rows.append(
+            f"Participant {number},{origin.name},{number}@example.edu,Submitted for grading,,10.00,"
+            f'"Tuesday, 3 November 2026, {number // 60 % 24}:{number % 60:02}"'
+        )
+    directory = GradeDirectory(out)
+    directory.add(*facts)
+    sheet = parse_roster("\n".join(rows).encode(), "worksheet.csv")
+    with directory.reading() as state:
+        directory.add(*sheet_facts(sheet, state.newest, directory.record, is_with_download=True))
 
 
-def measure(count):
-    """Return the seconds to write all files, to open the page, and of a click with its CPU."""
-    with tempfile.TemporaryDirectory() as folder:
-        write_class(Path(folder), count)
-        start = time.perf_counter()
-        Publisher(GradeDirectory(Path(folder))).publish()
-        published = time.perf_counter()
-        with ReviewServer(GradeDirectory(Path(folder))) as server:
-            threading.Thread(target=server.serve_forever, daemon=True).start()
-            browser = build_opener(ProxyHandler({}))
-            page = browser.open(server.url).read().decode()
-            opened, clicks = time.perf_counter(), []
-            for _ in range(CLICKS):
-                case = re.search(r'type="hidden" name="case" value="(\w+)"', page)[1]
-                form = urlencode({"case": case, "choice": "saved"}).encode()
-                wall, cpu = time.perf_counter(), time.process_time()
-                page = browser.open(f"{server.url}decide", form).read().decode()
-                clicks.append((time.perf_counter() - wall, time.process_time() - cpu))
-            server.shutdown()
-    return published - start, opened - published, *map(statistics.median, zip(*clicks, strict=True))
+def open_and_decide(out):
+    """Return the seconds to open the grades, and those of a decision with the next case."""
+    start = time.process_time()
+    directory = GradeDirectory(out)
+    cases = open_cases(directory)
+    opening, clicks = time.process_time() - start, []
+    for _ in range(CLICKS):
+        start = time.process_time()
+        undo(directory, decide(directory, [cases[0].key], "saved").undo)
+        options(directory, open_cases(directory)[0])
+        clicks.append((time.process_time() - start) / 2)
+    return opening, statistics.median(clicks)
+
+
+def in_new_process(out):
+    with ProcessPoolExecutor(1, get_context("spawn")) as pool:
+        return pool.submit(open_and_decide, out).result()
 
 
 def main():
@@ -95,11 +105,15 @@ def main():
     parser.add_argument("--students", default="30,300,1500")
     first = None
     for count in map(int, parser.parse_args().students.split(",")):
-        files, opening, click, cpu = measure(count)
-        first = first or cpu
+        with tempfile.TemporaryDirectory() as folder:
+            write_class(Path(folder), count)
+            comparing, _ = in_new_process(Path(folder))
+            Publisher(GradeDirectory(Path(folder))).publish()  # as every grading run does
+            opening, click = in_new_process(Path(folder))
+        first = first or click
         print(
-            f"{count:5} students: a click {click:.3f} s ({cpu:.3f} s of CPU, {cpu / first:.1f} × "
-            f"the first), the first page {opening:.1f} s, all files {files:.1f} s"
+            f"{count:5} students: opening {opening:.2f} s, {comparing / opening:.1f} × as fast as "
+            f"comparing the class again; a decision {click:.3f} s, {click / first:.1f} × the first"
         )
 
 

@@ -81,6 +81,10 @@ class Submission:
     """The modification time of its newest file, on disk or in its archive."""
     earlier: tuple[Submission, ...] = field(default=(), repr=False)
     """The older attempts in the same download that the platform tells apart, oldest first."""
+    rival_sources: tuple[Parts, ...] = ()
+    """The paths of the other notebooks in the download that may be the work instead."""
+    rivals: tuple[Submission, ...] = field(default=(), repr=False)
+    """The submissions that those notebooks make. The instructor can let one of them count."""
     transcript: Notebook | None = field(default=None, repr=False)
     """What is replayed instead of `notebook`, with its given cells restored."""
     transcript_data: bytes = field(default=b"", repr=False)
@@ -268,6 +272,7 @@ def choose_submission(
         doubts=tuple(reasons),
         origin=selected.source.origin,
         source=selected.source.source,
+        rival_sources=tuple(rival.source.source for rival in _rivals(selected, attempts, exercise)),
     )
 
 
@@ -354,21 +359,38 @@ def _doubts(
             for attempt in attempts[attempts.index(selected) + 1 :]
             if attempt.notebook is None
         ]
-    code = exercise.own_code(selected.notebook)
-    doubts += [
-        f"{attempt.source.label} holds other work on this exercise than {selected.source.label}, "
-        "which was graded: they may be different students'"
-        for attempt in attempts
-        if attempt.notebook is not None
-        and attempt.rank[:-1] == selected.rank[:-1]
-        and attempt.folder != selected.folder
-        and exercise.own_code(attempt.notebook) != code
-    ]
-    doubts += [
-        f"{attempt.file} is newer than {selected.file}, which has more of the exercise's marks"
-        for attempt in attempts[attempts.index(selected) + 1 :]
-        if attempt.notebook is not None
-        and not (attempt.is_blank or (attempt.is_solution and not attempt.is_named))
-        and exercise.own_code(attempt.notebook) != code
-    ]
+    for rival in _rivals(selected, attempts, exercise):
+        if rival.rank[:-1] != selected.rank[:-1]:
+            text = f"{rival.file} is newer than {selected.file}"
+            text += ", which has more of the exercise's marks"
+        else:
+            graded, other = _first_difference(selected.source.label, rival.source.label)
+            text = (
+                f"two notebooks hold different work, which may be different students': {graded} "
+                f"counts, and {other} does not"
+            )
+        doubts.append(text)
     return doubts
+
+
+def _rivals(
+    selected: _ParsedCandidate, attempts: Sequence[_ParsedCandidate], exercise: Exercise
+) -> list[_ParsedCandidate]:
+    """Return the files with other work that are newer, or are as likely and lie elsewhere."""
+    if selected.notebook is None:
+        return []
+    code, rivals = exercise.own_code(selected.notebook), []
+    newer = attempts[attempts.index(selected) + 1 :]
+    for attempt in attempts:
+        is_elsewhere = attempt.rank[:-1] == selected.rank[:-1] and attempt.folder != selected.folder
+        is_stray = attempt.is_blank or (attempt.is_solution and not attempt.is_named)
+        is_likely = is_elsewhere or (not is_stray and attempt in newer)
+        if is_likely and attempt.notebook and exercise.own_code(attempt.notebook) != code:
+            rivals.append(attempt)
+    return rivals
+
+
+def _first_difference(first: str, second: str) -> tuple[str, str]:
+    """Return where two paths part, as "monday/" and "friday/" for x/monday/a and x/friday/a."""
+    parts = (re.findall(r"[^/]+/?", path) for path in (first, second))
+    return next((pair for pair in zip(*parts, strict=False) if pair[0] != pair[1]), (first, second))

@@ -21,6 +21,9 @@ from labkit.grading.submissions.twins import mark_twins
 from labkit.grading.submissions.uploads import Upload, list_archive, list_folder, names_of
 from labkit.lessons.checks.exercise import Exercise
 
+_MAX_RIVALS = 3
+"""Each costs a replay."""
+
 
 @dataclass(frozen=True)
 class LeftOut:
@@ -93,7 +96,19 @@ def _with_earlier(student: str, files: StudentFiles, source: Path, exercise: Exe
         used |= newest.used
     newest = attempts.pop()
     earlier = tuple(older.submission for older in attempts)
-    return replace(newest, submission=replace(newest.submission, earlier=earlier), used=used)
+    rivals = tuple(_rivals(newest.submission, files, source, exercise))
+    submission = replace(newest.submission, earlier=earlier, rivals=rivals)
+    return replace(newest, submission=submission, used=used)
+
+
+def _rivals(
+    graded: Submission, files: StudentFiles, source: Path, exercise: Exercise
+) -> Iterator[Submission]:
+    """Assemble the student's work around each of the newest other notebooks that may hold it."""
+    for rival in graded.rival_sources[-_MAX_RIVALS:]:
+        others = {graded.source, *graded.rival_sources} - {rival}
+        rest = replace(files, uploads=[file for file in files.uploads if file.source not in others])
+        yield assemble(graded.student, rest, source, exercise).submission
 
 
 def _left_out(

@@ -17,6 +17,7 @@ from labkit.client.selection import Selection
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.output_file import write_output
 from labkit.commands.subcommand_dispatch import run_subcommand
+from labkit.instructor.gradebook.exports.grade_sheet import HAS_OTHER_GRADE
 from labkit.instructor.gradebook.exports.stale import exported_files
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.lms.roster import read_roster
@@ -292,7 +293,8 @@ def fill(call: Call) -> None:
         _print(call, f"{student}: {f'{old} replaced by ' if old else ''}{new}")
     _print(call, f"{output}: {export.count} marks entered in the column {export.column}")
     for reason, students in export.left_out.items():
-        _print_names(call, f"unchanged, {reason}", students)
+        flag = " (--replace)" if reason == HAS_OTHER_GRADE else ""
+        _print_names(call, f"unchanged, {reason}{flag}", students)
     grades = directory.grades()
     late = [f"{row.student} ({row.origin.late})" for row in grades if row.origin.late]
     _print_names(call, "late", late)

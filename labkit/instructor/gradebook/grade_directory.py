@@ -12,6 +12,8 @@ from labkit.base.files.git_ignore import hide_from_git
 from labkit.base.files.stored_file import lock_file, locked
 from labkit.grading.reports.output_files import LEDGER, OutputFiles
 from labkit.grading.reports.result import private_folder, private_opener
+from labkit.instructor.gradebook.comparison_cache import restore_comparison
+from labkit.instructor.gradebook.marks.class_doubts import Comparison
 from labkit.instructor.gradebook.marks.grade import Grade
 from labkit.instructor.gradebook.marks.marking import ClassState, Marks
 from labkit.instructor.gradebook.record.contents import Contents
@@ -41,6 +43,7 @@ class GradeDirectory:
         self._file.refresh()
         self.record = self._file.record
         self._marks = Marks(self.record)
+        self._comparison: Comparison | None = None
         self._threads = threading.RLock()
 
     @classmethod
@@ -74,7 +77,11 @@ class GradeDirectory:
         """Read the newest facts, and keep other threads from adding any."""
         with self._threads:
             self._file.refresh()
-            yield self._marks.state
+            state = self._marks.state
+            if state.comparison is not self._comparison:
+                self._comparison = state.comparison
+                restore_comparison(self.folder, state.comparison)
+            yield state
 
     def grades(self) -> list[Grade]:
         """Return the grades as they are now. They are shared, and must not be changed."""

@@ -52,6 +52,12 @@ def download_facts(
                 facts.append(upload)
             last[student] = upload
             given.add((student, upload.work))
+        for rival in latest.rivals:
+            upload = _upload(replace(rival, student=student), exercise, (), contents)
+            upload = replace(upload, rival_of=last[student].work)
+            if upload not in record.about(student):
+                facts.append(upload)
+            given.add((student, upload.work))
     for file in download.left_out:
         fact = UngradedFile(names.get(file.student, file.student), file.path, file.reason)
         if fact not in record.about(fact.student):

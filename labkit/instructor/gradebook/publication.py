@@ -9,6 +9,7 @@ from pathlib import Path
 from labkit.base.files.stored_file import locked, replace_file
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import slug
+from labkit.instructor.gradebook.comparison_cache import save_comparison
 from labkit.instructor.gradebook.exports.stale import withdraw_stale_exports
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.marks.grade import Grade
@@ -65,6 +66,7 @@ class Publisher:
             with directory.reading() as state:
                 grades, pairs = directory.grades(), state.comparison.pairs
                 number = _last_shown(directory)
+                save_comparison(directory.folder, state.comparison)
             if self._published_number() != self._last_number:
                 self._reported = {}  # another process has written the reports since
             self._marker.unlink(missing_ok=True)

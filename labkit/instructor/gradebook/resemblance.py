@@ -130,9 +130,8 @@ def _tokens(code: str, given: str) -> list[tuple[int, str]]:
 
 def _runs(tokens: Sequence[tuple[int, str]]) -> list[int]:
     """Return the hash of the run that starts at each token."""
-    texts = tuple(text for _, text in tokens)
-    starts = range(len(texts) - _RUN_TOKENS + 1)
-    return [hash(texts[start : start + _RUN_TOKENS]) for start in starts]
+    texts = [text for _, text in tokens]
+    return list(map(hash, zip(*(texts[start:] for start in range(_RUN_TOKENS)), strict=False)))
 
 
 def _covered_lines(code: str, common: set[int], given: str) -> set[int]:

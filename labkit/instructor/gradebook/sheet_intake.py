@@ -40,8 +40,11 @@ def sheet_facts(
         return facts
     uploaders = [Uploader(student, u.origin, not u.is_missing) for student, u in uploads.items()]
     owners = assign(uploaders, sheet)[0]
+    is_class_list = not any(person.has_work for person in sheet.people)
     for person in sheet.people:
         known = record.statuses.get(person.origin.id, [])
+        if is_class_list and not known:
+            continue  # a sheet from before anybody handed in says nothing about a download
         upload = uploads.get(owners.get(person.label, ""))
         timeline = Timeline(known, record.uploads.get(upload.student, []) if upload else [])
         status = _status(person, timeline, is_outdated=is_outdated)
@@ -86,6 +89,8 @@ def _step(person: Person, timeline: Timeline) -> int:
     time = parse_time(person.time) or person.time
     if not time or [time] == timeline.times[-1:]:
         return 0
+    if timeline.times and timeline.current and timeline.current.has_work is False:
+        return 0  # a removal has no time
     if time in timeline.times:
         return -1
     if not timeline.times:

@@ -14,6 +14,7 @@ from labkit.instructor.gradebook.lms.sheet import Field
 from labkit.instructor.gradebook.marks.grade import ABSENT, MARKED, UNSEEN, Grade, why_open
 from labkit.instructor.gradebook.marks.students import Uploader, assign
 
+HAS_OTHER_GRADE = "have another grade"
 _NUMBER = re.compile(r"\d+(?:([.,])(\d+))?")
 _GROUPED_NUMBER = re.compile(r"\d{1,3}(?:([., ])\d{3})+(?!\1)([.,]\d+)")
 _ASSIGNMENT = re.compile(r"(.*) \((\d+)\)", re.DOTALL)
@@ -79,7 +80,7 @@ def fill_sheet(
             unchanged.setdefault("have this grade already", []).append(label)
         elif cell.value and not replace:
             conflict = f"{label} ({cell.value}, not {value})"
-            unchanged.setdefault("have another grade (--replace)", []).append(conflict)
+            unchanged.setdefault(HAS_OTHER_GRADE, []).append(conflict)
             continue
         else:
             values[cell] = value

@@ -158,8 +158,6 @@ def _moodle(roster: Roster, rows: Sequence[tuple[Field, ...]]) -> Roster | None:
     numbers = {row: match[2] for row, match in matches.items() if match}
     columns = _moodle_columns(roster.header, list(numbers), landmarks)
     people = tuple(_participant(row, number, columns) for row, number in numbers.items())
-    if not any(person.has_work for person in people):  # a list from before anybody handed in
-        people = tuple(replace(person, has_work=None) for person in people)
     return replace(roster, platform="moodle", people=people, maximum_column=landmarks.maximum)
 
 

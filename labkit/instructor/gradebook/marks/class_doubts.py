@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from functools import cached_property
@@ -10,7 +11,7 @@ from labkit.base.output.listing import abbreviate
 from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReasonKind, ReviewReason, has_reason
 from labkit.instructor.gradebook.incident_answers import answer_doubts
-from labkit.instructor.gradebook.record.facts import Checks
+from labkit.instructor.gradebook.record.facts import Checks, Replay
 from labkit.instructor.gradebook.resemblance import Pair, group_pairs, similar_pairs, solution_pairs
 
 _MAX_NAMED = 10
@@ -19,23 +20,24 @@ _MAX_NAMED = 10
 class Comparison:
     """The doubts about each student, and the submissions to show side by side."""
 
-    def __init__(self, results: Sequence[Result], checks: Checks) -> None:
-        self._results, self._checks = results, checks
-
-    def is_of(self, results: Sequence[Result], checks: Checks) -> bool:
-        return checks is self._checks and list(map(id, results)) == list(map(id, self._results))
+    def __init__(self, replays: Sequence[Replay], checks: Checks) -> None:
+        self.results, self._checks = [replay.result for replay in replays], checks
+        # A fact that is only previewed has no time, and its number goes to another.
+        facts = [(fact.number, fact.at) for fact in (checks, *replays)]
+        self.key = hashlib.sha256(repr(facts).encode()).hexdigest()
+        """It is the same for two comparisons of the same facts."""
 
     @cached_property
     def _solution(self) -> list[Pair]:
-        return solution_pairs(self._results, self._checks.solution_code, self._checks.given_code)
+        return solution_pairs(self.results, self._checks.solution_code, self._checks.given_code)
 
     @cached_property
     def _groups(self) -> list[list[Pair]]:
-        return group_pairs(self._results, self._checks.solution_code, self._checks.given_code)
+        return group_pairs(self.results, self._checks.solution_code, self._checks.given_code)
 
     @cached_property
     def pairs(self) -> list[Pair]:
-        similar = similar_pairs(self._results, self._checks.given_code)
+        similar = similar_pairs(self.results, self._checks.given_code)
         return _shown(self._solution, similar, self._groups)
 
     @cached_property
@@ -44,8 +46,8 @@ class Comparison:
         for result, reason in (
             *_solution_doubts(self._solution),
             *_group_doubts(self._groups),
-            *_edition_doubts(self._results, self._checks),
-            *answer_doubts(self._results),
+            *_edition_doubts(self.results, self._checks),
+            *answer_doubts(self.results),
         ):
             doubts[result.student].append(reason)
         return doubts

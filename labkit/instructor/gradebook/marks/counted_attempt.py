@@ -62,6 +62,8 @@ class StudentWork:
     """The attempts that count instead if they are worth more: as new, or less late."""
     possibly_newer: list[StudentAttempt]
     """Other work that is older only by the times of its files."""
+    rivals: list[StudentAttempt]
+    """The other notebooks in the newest upload."""
     unusable: list[Upload]
     """Later uploads that have nothing to replay."""
 
@@ -69,7 +71,7 @@ class StudentWork:
     def needed(self) -> list[StudentAttempt]:
         """The attempts whose marks are needed."""
         chosen = [self.chosen] if self.chosen else []
-        return [self.newest, *chosen, *self.alternatives, *self.possibly_newer]
+        return [self.newest, *chosen, *self.alternatives, *self.possibly_newer, *self.rivals]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -115,14 +117,23 @@ def work_of(student: Student, record: Record) -> StudentWork:
         elif other not in alternatives and other.attempt.rank == last.rank:
             possibly_newer.append(other)
     later = [attempt.upload for attempt in ordered if attempt.order > last.order]
+    rivals = [
+        replace(
+            latest,
+            attempt=replace(last, upload=upload),
+            replays=record.replays(student.uploader, upload.work),
+        )
+        for upload in record.rivals(student.uploader, last.work)
+    ]
     return StudentWork(
         terms=terms,
-        attempts=[*older, latest],
+        attempts=[*older, *rivals, latest],
         newest=latest,
-        chosen=_chosen(student, [*older, latest], ordered, record),
+        chosen=_chosen(student, [*older, *rivals, latest], ordered, record),
         platform_doubts=timeline.doubts(),
         alternatives=alternatives,
         possibly_newer=possibly_newer,
+        rivals=rivals,
         unusable=[upload for upload in later if not upload.is_empty],
     )
 
@@ -196,6 +207,8 @@ def choose(work: StudentWork, student: Student, record: Record, decided: Standin
     if work.chosen and work.chosen.replays:
         return Choice(counted=work.chosen, reasons=[], floor=0)
     replayed = [attempt for attempt in (work.newest, *work.alternatives) if attempt.replays]
+    if len(replayed) == 1 and not (work.unusable or work.possibly_newer):
+        return Choice(counted=work.newest, reasons=[], floor=0)
     # Points that were given in view of all uploads stay with the work that they were for.
     has_seen_all = decided.last and decided.last.basis.newest == work.newest.upload.work
     judged = [other for other in replayed if decided.points_for(other.upload.work) is not None]

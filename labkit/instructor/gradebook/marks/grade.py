@@ -13,6 +13,8 @@ from labkit.lessons.checks.report import format_points
 
 MARKED = "marked"
 """The status of a grade whose points the instructor gave."""
+FAILED = "failed"
+"""The status of work that ran to its end, and for which the checks give no points."""
 ABSENT = "nothing was handed in"
 """The reason of a student who is on the roster only."""
 UNSEEN = "have work on the platform that no download has had"

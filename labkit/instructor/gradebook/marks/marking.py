@@ -26,7 +26,7 @@ from labkit.instructor.gradebook.marks.counted_attempt import (
     work_of,
 )
 from labkit.instructor.gradebook.marks.decisions import Standing, standing
-from labkit.instructor.gradebook.marks.grade import ABSENT, MARKED, Grade
+from labkit.instructor.gradebook.marks.grade import ABSENT, FAILED, MARKED, Grade
 from labkit.instructor.gradebook.marks.lateness import Lateness, late_reasons, penalty
 from labkit.instructor.gradebook.marks.platform import Timeline
 from labkit.instructor.gradebook.marks.students import Student, Uploader, list_students
@@ -75,8 +75,8 @@ class ClassState:
         self.results = [replay.result for replay in replays.values() if replay]
         self.pending = [student for student, replay in replays.items() if replay is None]
         """The students whose newest upload no run has reached."""
-        self.comparison = Comparison(self.results, record.checks)
-        if earlier and earlier.comparison.is_of(self.results, record.checks):
+        self.comparison = Comparison(list(filter(None, replays.values())), record.checks)
+        if earlier and earlier.comparison.key == self.comparison.key:
             self.comparison = earlier.comparison
 
     @cached_property
@@ -158,6 +158,7 @@ def grade(student: Student, record: Record, state: ClassState) -> Grade | None:
         choice = choose(work, student, record, decided)
         if choice is None:
             return None
+        decided = decided.with_upgraded_reasons(choice.counted.replays)
         row = _replayed_grade(student, work, choice, record, decided)
         row = _with_reasons(row, *state.comparison.doubts.get(student.uploader, ()))
         late, terms, floor = choice.counted.late, work.terms, choice.floor
@@ -170,11 +171,11 @@ def grade(student: Student, record: Record, state: ClassState) -> Grade | None:
     row = _with_decisions(row, decided)
     row = _with_written_answers(row, record)
     row = _with_policy(row, late, terms, floor)
-    return _without_settled_reasons(row, decided)
+    return _without_settled_reasons(row, decided) if row.review or decided.has_decisions else row
 
 
 def _with_reasons(row: Grade, *reasons: ReviewReason) -> Grade:
-    return replace(row, review=[*row.review, *reasons])
+    return replace(row, review=[*row.review, *reasons]) if reasons else row
 
 
 def _without_settled_reasons(row: Grade, decided: Standing) -> Grade:
@@ -217,11 +218,10 @@ def _replayed_grade(
         notes.append("your instructor chose this one of your uploads")
     elif counted.late.days != work.newest.late.days:
         notes.append("your earlier upload counts, because the later one would not get more")
-    result = replace(
-        result, student=student.label, attempt=counted.upload.attempt, notes=notes, review=review
-    )
+    status = FAILED if (result.status, result.score) == ("partial", 0) else result.status
+    own = {"student": student.label, "attempt": counted.upload.attempt, "status": status}
     return Grade(
-        **vars(result),
+        **vars(result) | own | {"notes": notes, "review": review},
         origin=counted.origin,
         submitted_as=student.group,
         listed_as=student.listed_as,
@@ -291,6 +291,8 @@ def _with_decisions(row: Grade, decided: Standing) -> Grade:
     """Enter the instructor's points, or else tell the student how the checks' have changed."""
     given, notes = decided.given, row.notes
     change = row.changes[-1] if row.changes and row.score is not None else None
+    if not (given or change or decided.comment):
+        return row
     if given or (change and change.cause == CORRECTED):
         notes = [note for note in notes if note != row.correction]
     if given is None:
@@ -298,6 +300,9 @@ def _with_decisions(row: Grade, decided: Standing) -> Grade:
             old, new = format_points(change.old), format_points(change.new)
             notes = [*notes, f"graded again: {old} points before, and {new} now; {change.cause}"]
         return replace(row, comment=decided.comment, notes=notes)
+    if cause := _why_earlier_mark(row, given.points):
+        now = format_points(row.score or 0)
+        notes = [*notes, f"{cause}, and the checks give {now} points now; your earlier mark stands"]
     before = row.reason if row.score is None else f"the checks gave {format_points(row.score)}"
     # Answers that came after the decision are marked as usual.
     is_for_this_work = decided.points_for(row.basis.work) is not None
@@ -313,7 +318,19 @@ def _with_decisions(row: Grade, decided: Standing) -> Grade:
     )
 
 
+def _why_earlier_mark(row: Grade, points: float | None) -> str:
+    """Return what has lowered the checks' points, if `points` are the mark from before, or ""."""
+    if row.score is None or points is None or points <= row.score:
+        return ""
+    if any(change.old == points for change in row.changes):
+        return row.changes[-1].cause
+    offers = (r.facts.get("offer") for r in row.review if r.kind == ReasonKind.EARLIER_MARK)
+    return CORRECTED if row.correction and points in offers else ""
+
+
 def _with_written_answers(row: Grade, record: Record) -> Grade:
+    if not row.written:
+        return row
     written = [
         replace(answer, score=0.0) if row.is_zeroed else with_mark(answer, record, row.names)
         for answer in row.written
@@ -322,7 +339,7 @@ def _with_written_answers(row: Grade, record: Record) -> Grade:
     row = replace(row, written=written, max=maximum)
     if row.score is None:
         return row
-    is_provisional = row.unmarked and row.status in ("ok", "partial", "blank")
+    is_provisional = row.unmarked and row.status in ("ok", "partial", FAILED, "blank")
     status = "unmarked" if is_provisional else row.status
     return replace(row, status=status, score=round(row.score + row.written_score, 6))
 

@@ -112,11 +112,11 @@ class Timeline:
         if current is None:
             return []
         if current.has_work is False:
-            first = {upload.work: upload.number for upload in reversed(self._uploads)}
-            if not first or current.number < max(first.values()):
-                return []
+            first = {upload.work: upload.number for upload in reversed(self.unlisted)}
+            if not self._uploads or current.number < max(first.values(), default=0):
+                return []  # work that has no time, and came later, may have been handed in since
             text = "Moodle's worksheet lists no submission, so the work may have been removed"
-            return [ReviewReason(ReasonKind.REMOVED, text, uploads=len(first))]
+            return [ReviewReason(ReasonKind.REMOVED, text, after=self.times[-1:])]
         is_unseen = not self.work_at(current) if current.time else current.has_work
         if not is_unseen or (self._uploads and not current.time):
             return []

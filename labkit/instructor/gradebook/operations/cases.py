@@ -22,6 +22,7 @@ from labkit.instructor.gradebook.record.facts import (
     Action,
     Decision,
     Fact,
+    Upload,
     UploadChoice,
     WrittenMark,
 )
@@ -100,6 +101,7 @@ class UploadOption:
     is_counted: bool
     problem: str
     result: Result | None
+    upload: Upload
 
 
 def case_key(row: Grade) -> str:
@@ -247,6 +249,7 @@ def _upload_option(directory: GradeDirectory, case: Case, attempt: StudentAttemp
         mark=mark,
         is_counted=upload.work == case.row.basis.work,
         problem=upload.problem,
+        upload=upload,
         result=attempt.replays[-1].result if attempt.replays else None,
     )
 

@@ -16,7 +16,7 @@ from labkit.instructor.gradebook.record.record import Record
 from labkit.instructor.gradebook.spreadsheet import spreadsheet
 from labkit.instructor.gradebook.tables import csv_text
 from labkit.instructor.gradebook.term import GradedExercise, term_table
-from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.exercise import read_exercise_settings
 from labkit.records.course.course_config import Course
 from labkit.records.course.schedule import course_time, lesson_dates
 
@@ -108,7 +108,7 @@ class Term:
     def _ungraded_state(self, course: Course, source: Path) -> ExerciseState:
         name = title = source.name
         with suppress(LabkitError, OSError):  # grading it will tell what is wrong
-            title = Exercise.load(source).title
+            title = str(read_exercise_settings(source).get("title", name))
         due = lesson_dates(course, name).due
         stage, step = Stage.OPEN, "Grade the platform's download when the work is in."
         if due is not None and due < course_time(course):
@@ -117,11 +117,13 @@ class Term:
             name=name, title=title, path=self.folder / name, stage=stage, next_step=step
         )
 
-    def graded(self) -> list[GradedExercise]:
+    def graded(self, *, progress: bool = False) -> list[GradedExercise]:
         """Return the exercises that have grades, in the course's order."""
         directories = self._scan()[0].values()
         return [
-            GradedExercise(d.title, d.grades(), d.progress()) for d in directories if d.grades()
+            GradedExercise(d.title, d.grades(), d.progress() if progress else {})
+            for d in directories
+            if d.grades()
         ]
 
     def table(self) -> tuple[tuple[str, ...], list[tuple[str, ...]]]:

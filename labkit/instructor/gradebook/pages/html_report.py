@@ -15,6 +15,7 @@ _STATES = {
 _STATUSES = {
     "ok": "Everything that was checked holds.",
     "partial": "Some checks do not hold yet.",
+    "failed": "No check holds yet.",
     "blank": "No code was written in this notebook.",
     "timeout": "The notebook was stopped because it ran too long.",
     "killed": "The notebook ended before it was done.",
@@ -28,7 +29,7 @@ _STATUSES = {
 def render(view: StudentView) -> str:
     """Render a `student_view` as an HTML page, escaping all text."""
     # Losses are listed per check; the reason matters only if the run itself failed.
-    reason = "" if view["status"] in ("ok", "partial", "blank") else view["reason"]
+    reason = "" if view["status"] in ("ok", "partial", "failed", "blank") else view["reason"]
     explanation = f"{_STATUSES.get(view['status'], '')} {reason}".strip()
     return render_page(
         "student.html",

@@ -75,6 +75,8 @@ class Upload(Fact):
     """Its name among the stored `contents`, or "" if its files were not kept."""
     progress: str = ""
     """The name of the progress file that came with it."""
+    rival_of: str = ""
+    """The work that was preferred to this one in the same upload. This counts only if chosen."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -61,7 +61,7 @@ class Record:
         else:
             _append(self._by_name, name, fact)
         match fact:
-            case Upload():
+            case Upload(rival_of=""):
                 _append(self.uploads, fact.student, fact)
             case Replay():
                 self._notebooks[fact.notebook] = fact.work
@@ -127,6 +127,13 @@ class Record:
     def about(self, name: str) -> list[Fact]:
         """Return the facts about a student or group."""
         return self._by_name.get(name, [])
+
+    def rivals(self, student: str, work: str) -> list[Upload]:
+        """Return the other notebooks that came with a student's work."""
+        uploads = (fact for fact in self.about(student) if isinstance(fact, Upload))
+        return list(
+            {upload.work: upload for upload in uploads if upload.rival_of == work and work}.values()
+        )
 
     def replays(self, student: str, work: str) -> list[Replay]:
         return [f for f in self.about(student) if isinstance(f, Replay) and f.work == work]

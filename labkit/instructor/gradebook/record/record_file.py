@@ -6,9 +6,11 @@ full disk leaves a change whole or absent, and any other line that cannot be rea
 
 from __future__ import annotations
 
+import gc
 import json
 import os
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from datetime import datetime
 from pathlib import Path
 
@@ -20,6 +22,18 @@ from labkit.instructor.gradebook.record.record import Record
 
 RECORD_FILE = "record.jsonl"
 _VERSION = 2
+
+
+@contextmanager
+def _collector_paused() -> Iterator[None]:
+    """Reading makes many objects and no garbage, and the collector would double its time."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
 
 
 class RecordFile:
@@ -41,7 +55,7 @@ class RecordFile:
             )
         if size == self._read_bytes:
             return
-        with self.path.open("rb") as file:
+        with self.path.open("rb") as file, _collector_paused():
             file.seek(self._read_bytes)
             for line in file:
                 if line.endswith(b"\n"):

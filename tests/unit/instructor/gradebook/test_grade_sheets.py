@@ -307,7 +307,7 @@ def test_a_grade_in_the_sheet_is_replaced_only_on_request_and_a_locked_one_never
     text = MOODLE.format("85.00", "100", "")
     filled = fill_sheet(roster(text), ADAS)
     assert (filled.data, filled.changes) == (text.encode(), [])
-    assert filled.unchanged["have another grade (--replace)"] == ["Ada Quill_1 (85.00, not 37.50)"]
+    assert filled.unchanged["have another grade"] == ["Ada Quill_1 (85.00, not 37.50)"]
     replaced = fill_sheet(roster(text), ADAS, replace=True)
     assert replaced.changes == [("Ada Quill_1", "85.00", "37.50")]
     for locked in (text.replace("Yes", "No"), GERMAN.format("", "", "").replace("Ja", "Nein")):

@@ -1,7 +1,8 @@
 """Whole terms through the real commands: uploads, corrections, decisions, kills and exports.
 
 The model knows what each student really handed in, and when. Whatever labkit exports for a student
-whom the instructor has left alone must be the model's mark.
+whom the instructor has left alone must be the model's mark. Moodle's files have misleading times, and its
+worksheets come in any order, so only what they say can order its uploads.
 """
 
 import csv
@@ -13,9 +14,11 @@ import zipfile
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 from unittest import mock
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import (
@@ -30,13 +33,15 @@ from hypothesis.stateful import (
 from labkit.base.errors import LabkitError
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import slug
+from labkit.grading.review_reason import ReasonKind
 from labkit.instructor.gradebook import publication
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
-from labkit.instructor.gradebook.marks.decisions import choices
+from labkit.instructor.gradebook.marks.difference import changes_between, mark_of
 from labkit.instructor.gradebook.marks.history import history
-from labkit.instructor.gradebook.pages.review_page import case_key
+from labkit.instructor.gradebook.operations import cases, late_work
+from labkit.instructor.gradebook.operations.outcome import undo
+from labkit.instructor.gradebook.policy import LateRule
 from labkit.instructor.gradebook.record.record_file import RecordFile
-from labkit.instructor.gradebook.review_server import ReviewServer
 from tests.lab.grading import tiny
 
 STUDENTS = {"petrov": 4101, "av1234": 4102, "av5678": 4103}
@@ -73,12 +78,21 @@ class HandIn:
             return f"{self.student}{late}_{STUDENTS[self.student]}_{9000 + self.number}_{file}"
         if platform == "blackboard":
             return f"Quiz_{self.student}_attempt_{self.time:%Y-%m-%d-%H-%M-%S}_{file}"
+        if platform == "moodle":
+            return f"{self.student}_{STUDENTS[self.student]}_assignsubmission_file/{file}"
         return f"{self.student}/{file}"
+
+    @property
+    def status(self):
+        days, hours = divmod((self.time - DUE) // timedelta(hours=1), 24)
+        delay = f" - {f'{days} days ' if days else ''}{hours} hours late" if self.days_late else ""
+        return f'Submitted for grading{delay},,5.00,"{self.time:%A, %d %B %Y, %I:%M %p}"'
 
 
 class Term(RuleBasedStateMachine):
-    def __init__(self, room, home):
+    def __init__(self, room, home, platform):
         super().__init__()
+        self.platform = platform
         shutil.rmtree(home / "term", ignore_errors=True)
         (home / "term").mkdir()
         os.chdir(home / "term")
@@ -87,18 +101,33 @@ class Term(RuleBasedStateMachine):
         self.now = DUE - timedelta(days=3)
         self.wanted = self.judged_by = ("cat", "dog")
         self.has_policy = False
-        self.server, self.seen = None, {}
+        self.directory, self.seen = None, {}
+        self.on_platform, self.newest_sheet = {}, 0
 
-    @initialize(platform=st.sampled_from(["canvas", "blackboard", "folders"]), first=word_sets)
-    def begin(self, platform, first):
-        self.platform = platform
+    @initialize(first=word_sets)
+    def begin(self, first):
         for student in STUDENTS:
             self.upload(student, first, FILE_NAMES[0], 1)
         self.grade(0)
-        self.server = ReviewServer(GradeDirectory(Path("grades")))
-        # The tests' own publications are enough, and a timer would make a term unrepeatable.
-        self.server._pause.cancel()
-        self.server._publish_after_pause = lambda: None
+        self.directory = GradeDirectory(Path("grades"))
+
+    def labkit(self, *args):
+        """Run a command. It must announce each mark that it changes, and leave no stale export."""
+        before = self.directory.grades() if self.directory else []
+        code = self.room.labkit(*args)
+        if self.directory and not code:
+            after = {row.student: row for row in self.directory.grades()}
+            for row in before:
+                old, new = mark_of(row), mark_of(after[row.student])
+                assert old == new or f"{row.student}: {old} → {new}" in self.room.out
+            self.keeps_no_stale_export()
+        return code
+
+    def keeps_no_stale_export(self):
+        if Path("grades/sheet.filled.csv").exists():
+            marks = {row.student.split("_")[0]: row.final_score for row in self.directory.grades()}
+            for student, text in self.entered().items():
+                assert not text or float(text) == marks.get(student)
 
     @rule(
         student=st.sampled_from(list(STUDENTS)),
@@ -110,28 +139,59 @@ class Term(RuleBasedStateMachine):
         """A student hands in, and the instructor downloads everybody's newest upload."""
         self.now += timedelta(hours=hours)
         self.hand_ins.append(HandIn(student, len(self.hand_ins), self.now, words, file))
-        newest = list({hand_in.student: hand_in for hand_in in self.hand_ins}.values())
-        if len(newest) == len(STUDENTS):
-            self.downloads.append(newest)
+        self.on_platform[student] = self.hand_ins[-1]
+        if len(self.hand_ins) >= len(STUDENTS):
+            self.downloads.append(list(self.on_platform.values()))
 
-    def grade_download(self, index, out):
-        folder = Path(f"download-{index}")
+    @precondition(lambda self: self.platform == "moodle" and len(self.on_platform) > 1)
+    @rule(student=st.sampled_from(list(STUDENTS)))
+    def remove(self, student):
+        self.on_platform.pop(student, None)
+        self.downloads.append(list(self.on_platform.values()))
+
+    def write_sheet(self, index):
+        """Write the platform's sheet as it was at the time of a download."""
+        lines = ["Student,ID,SIS Login ID,Section,Quiz (77)", "Points Possible,,,,5.00"]
+        lines += [f"{name},{number},{name},A," for name, number in STUDENTS.items()]
+        if self.platform == "moodle":
+            statuses = {hand_in.student: hand_in.status for hand_in in self.downloads[index]}
+            lines = ["Identifier,Full name,Status,Grade,Maximum grade,Last modified (submission)"]
+            for name, number in STUDENTS.items():
+                status = statuses.get(name, "No submission,,5.00,-")
+                lines.append(f"Participant {number},{name},{status}")
+        Path("sheet.csv").write_text("\n".join(lines))
+        os.utime("sheet.csv", (1e9 + index,) * 2)
+        return "sheet.csv"
+
+    def entered(self):
+        name, mark = (
+            ("Full name", "Grade") if self.platform == "moodle" else ("Student", "Quiz (77)")
+        )
+        return {r[name]: r[mark] for r in table("grades/sheet.filled.csv") if r[name] in STUDENTS}
+
+    def grade_download(self, index, out, sheet=None):
+        folder, is_moodle = Path(f"download-{index}"), self.platform == "moodle"
         for hand_in in self.downloads[index]:
             path = folder / hand_in.path(self.platform)
             words = sorted(hand_in.words or ())
-            self.room.write(path, f"{hand_in.student!r}\n{tiny.SUM}", f"record('words', {words})")
+            own = repr((hand_in.student, hand_in.number * is_moodle))
+            self.room.write(path, f"{own}\n{tiny.SUM}", f"record('words', {words})")
             if hand_in.words is None:
                 path.write_text("%PDF-1.7")
-            os.utime(path, (hand_in.time.timestamp(),) * 2)
+            os.utime(path, (1e9 - hand_in.number if is_moodle else hand_in.time.timestamp(),) * 2)
         arguments = ("--submissions", folder, "--out", out, "--due", f"{DUE:%Y-%m-%d %H:%M}")
-        assert self.room.labkit("grade", self.room.exercise, *arguments, "--jobs", 1) == 0
+        if is_moodle:
+            arguments += ("--roster", self.write_sheet(index if sheet is None else sheet))
+        assert self.labkit("grade", self.room.exercise, *arguments, "--jobs", 1) == 0
 
-    @rule(index=st.integers(-3, 3))
-    def grade(self, index):
+    @rule(index=st.integers(-3, 3), sheet=st.none() | st.integers(-3, 3))
+    def grade(self, index, sheet=None):
+        """Grade a download with its worksheet, or one that was graded before with any worksheet."""
         index %= len(self.downloads)
-        self.grade_download(index, "grades")
+        sheet = index if sheet is None or index not in self.graded else sheet % len(self.downloads)
+        self.grade_download(index, "grades", sheet)
         self.graded.add(index)
-        self.judged_by = self.wanted
+        self.judged_by, self.newest_sheet = self.wanted, max(self.newest_sheet, sheet)
 
     @rule(wanted=word_pairs, index=st.integers(-3, 3))
     def correct(self, wanted, index):
@@ -156,8 +216,8 @@ class Term(RuleBasedStateMachine):
             self.grade_download(index, "grades")
         if len(GradeDirectory(Path("grades")).record.facts) > facts:
             self.graded.add(index)
-            self.judged_by = wanted
-        self.export()
+            self.judged_by, self.newest_sheet = wanted, max(self.newest_sheet, index)
+        self.export(index)
         if resumes:
             self.grade(index)
 
@@ -165,12 +225,8 @@ class Term(RuleBasedStateMachine):
     def apply_policy(self):
         policy = f'[late]\npercent_per_day = {PERCENT_PER_DAY}\ndeducted_by = "labkit"'
         Path("policy.toml").write_text(policy)
-        assert self.room.labkit("gradebook", "policy", "grades", "policy.toml") == 0
+        assert self.labkit("gradebook", "policy", "grades", "policy.toml") == 0
         self.has_policy = True
-
-    @property
-    def directory(self):
-        return self.server.directory
 
     def row(self, index):
         grades = self.directory.grades()
@@ -179,7 +235,7 @@ class Term(RuleBasedStateMachine):
     @rule(index=st.integers(0, 2), points=st.sampled_from(["0", "3.5", "--clear"]))
     def mark(self, index, points):
         if row := self.row(index):
-            assert self.room.labkit("gradebook", "mark", "grades", row.student, points) == 0
+            assert self.labkit("gradebook", "mark", "grades", row.student, points) == 0
             row = self.row(index)
             assert row.is_set_by_hand == (points != "--clear")
             assert points == "--clear" or (row.checks_score, row.review) == (float(points), [])
@@ -187,30 +243,49 @@ class Term(RuleBasedStateMachine):
     @rule(index=st.integers(0, 2), button=st.integers(0, 2))
     def click(self, index, button):
         if row := self.row(index):
-            choice, label = list(choices(row).items())[button % len(choices(row))]
-            self.server.decide({"case": [case_key(row)], "choice": [choice]})
-            row = self.row(index)
-            assert (row.checks_score, row.review) == (float(label.rpartition(" ")[2]), [])
+            case = cases.case_of(row)
+            options = cases.options(self.directory, case)
+            option = options[button % len(options)]
+            cases.decide(self.directory, [case.key], option.choice)
+            assert (mark_of(self.row(index)), self.row(index).review) == (option.mark, [])
+            self.keeps_no_stale_export()
 
     @rule(choice=st.sampled_from(["saved", "replayed", "points"]), everybody=st.booleans())
     def click_for_all(self, choice, everybody):
         before = self.directory.grades()
         by_hand = [row for row in before if row.is_set_by_hand]
-        keys = [case_key(row) for row in before if row.review and (everybody or row not in by_hand)]
-        form = {"case": keys, "choice": [choice], "several": ["yes"]}
+        listed = [row for row in before if row.review and (everybody or row not in by_hand)]
+        keys = [*map(cases.case_key, listed), "stale:nobody"]
         with suppress(LabkitError):
-            self.server.decide(form | {"points": ["1" if choice == "points" else ""]})
+            cases.decide(self.directory, keys, choice, points="1" if choice == "points" else "")
         assert all(row in self.directory.grades() for row in by_hand)
+        assert choice != "points" or not any(
+            r.review for r in self.directory.grades() if r not in by_hand
+        )
 
-    @rule(index=st.integers(0, 2), comment=st.booleans())
-    def decide_and_take_back(self, index, comment):
-        if row := self.row(index):
-            form = {"choice": ["comment" if comment else "zero"], "comment": ["See me."]}
-            self.server.decide(form | {"case": [case_key(row)]})
-            self.shows_the_cause_of_each_change()
-            number = history(self.row(index), self.directory.record)[-1].reversible
-            self.server.decide({"case": [case_key(self.row(index))], "undo": [str(number)]})
-            assert self.row(index) == row
+    @rule(index=st.integers(0, 2), action=st.integers(0, 6))
+    def decide_and_take_back(self, index, action):
+        """Whatever the instructor does is what its preview showed, and can be undone."""
+        if not (row := self.row(index)):
+            return
+        directory, case = self.directory, cases.case_of(row)
+        before, work = directory.grades(), cases.uploads(directory, case)[0].work
+        operation, *arguments = (
+            (partial(cases.decide, comment="See me."), [case.key], "comment"),
+            (cases.decide, [case.key], "zero"),
+            (cases.choose_upload, case.key, work),
+            (late_work.set_late_rule, LateRule(percent_per_day=50, deducted_by="labkit")),
+            (late_work.set_term, row.student, "extension", 2),
+            (late_work.set_term, row.student, "waiver", 1),
+            (late_work.set_deadline, "2026-11-01"),
+        )[action]
+        preview = operation(directory, *arguments, preview=True)
+        assert directory.grades() == before
+        outcome = operation(directory, *arguments)
+        assert preview.changes == outcome.changes == changes_between(before, directory.grades())
+        self.shows_the_cause_of_each_change()
+        undo(directory, outcome.undo)
+        assert directory.grades() == before
 
     def expected(self, student):
         """Return the mark of the work that the graded downloads hold."""
@@ -220,25 +295,23 @@ class Term(RuleBasedStateMachine):
             return {3 + len(h.words & set(self.judged_by)) for h in usable}
         marks = {}
         for hand_in in usable:
-            days = hand_in.days_late if self.platform == "blackboard" else bool(hand_in.days_late)
+            days = bool(hand_in.days_late) if self.platform == "canvas" else hand_in.days_late
             score = 3 + len(hand_in.words & set(self.judged_by))
             marks[days] = max(score - self.has_policy * days * PERCENT_PER_DAY / 100 * 5, 0)
         return {max(marks.values())}
 
-    @precondition(lambda self: self.server)
-    @rule()
-    def export(self):
-        lines = ["Student,ID,SIS Login ID,Section,Quiz (77)", "Points Possible,,,,5.00"]
-        lines += [f"{name},{number},{name},A," for name, number in STUDENTS.items()]
-        Path("canvas.csv").write_text("\n".join(lines))
-        if self.room.labkit("gradebook", "fill", "grades", "canvas.csv"):
+    @rule(sheet=st.integers(-3, 3))
+    def export(self, sheet):
+        sheet %= len(self.downloads)
+        if self.labkit("gradebook", "fill", "grades", self.write_sheet(sheet)):
             assert "has not finished" in self.room.err
             return
-        entered = {r["Student"]: r["Quiz (77)"] for r in table("grades/canvas.filled.csv")}
+        self.newest_sheet = max(self.newest_sheet, sheet)
+        entered = self.entered()
         listed = {row["student"]: row["score"] for row in table("grades/grades.csv")}
         returned = []
-        if self.platform == "canvas":
-            assert self.room.labkit("gradebook", "feedback", "grades") == 0
+        if self.platform in ("canvas", "moodle"):
+            assert self.labkit("gradebook", "feedback", "grades") == 0
             with zipfile.ZipFile("grades/feedback.zip") as archive:
                 returned = [name.split("_")[0] for name in archive.namelist()]
         grades = self.directory.grades()
@@ -250,12 +323,24 @@ class Term(RuleBasedStateMachine):
                 float(text) if text else None for text in (entered[student], listed[row.student])
             ]
             assert [*shown, report["score"]] == [row.final_score] * 3
+            if self.platform == "moodle" and not self.directory.record.decisions(row.student):
+                self.follows_the_newest_worksheet(student, row)
             if row.is_undecided:
                 assert (row.final_score, student in returned) == (None, False)
             elif not self.directory.record.decisions(row.student):
                 assert row.score == max(self.expected(student))
 
-    @precondition(lambda self: self.server)
+    def follows_the_newest_worksheet(self, student, row):
+        newest = next((h for h in self.downloads[self.newest_sheet] if h.student == student), None)
+        kinds = {reason.kind for reason in row.doubts} & {ReasonKind.REMOVED, ReasonKind.UNSEEN}
+        if newest is None:
+            assert kinds == {ReasonKind.REMOVED}
+        elif not any(newest in self.downloads[index] for index in self.graded):
+            assert kinds == {ReasonKind.UNSEEN}
+        elif newest.words is not None:  # two wrong uploads may be the same file
+            assert not kinds
+
+    @precondition(lambda self: self.directory)
     @invariant()
     def shows_the_cause_of_each_change(self):
         fresh = GradeDirectory(Path("grades"))
@@ -267,9 +352,8 @@ class Term(RuleBasedStateMachine):
             self.seen[row.student] = now
 
     def teardown(self):
-        if self.server is None:
+        if self.directory is None:
             return
-        self.server.server_close()
         exports = []
         for name, order in (("forwards", sorted), ("backwards", lambda s: sorted(s)[::-1])):
             for index in order(self.graded):
@@ -307,8 +391,9 @@ def killed_after(writes):
         yield
 
 
-def test_a_mark_stays_right_through_a_whole_term(classroom, tmp_path, monkeypatch):
+@pytest.mark.parametrize("platform", ["canvas", "blackboard", "folders", "moodle"])
+def test_a_mark_stays_right_through_a_whole_term(classroom, tmp_path, monkeypatch, platform):
     monkeypatch.setattr(publication, "find_spec", lambda _: None)  # charts take most of the time
-    examples = settings().max_examples // 12
+    examples = max(settings().max_examples // (16 if platform == "moodle" else 48), 2)
     limits = settings(max_examples=examples, stateful_step_count=20)
-    run_state_machine_as_test(lambda: Term(classroom, tmp_path), settings=limits)
+    run_state_machine_as_test(lambda: Term(classroom, tmp_path, platform), settings=limits)
