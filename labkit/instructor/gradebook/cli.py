@@ -9,6 +9,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import fields, replace
 from pathlib import Path
+from typing import Any
 
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.files.written_files import content_hash
@@ -180,7 +181,7 @@ def review(call: Call) -> None:
 def policy(call: Call) -> None:
     """Run `labkit gradebook policy`."""
     directory, preview = GradeDirectory.existing(Path(call.args[0])), call.flags["dry-run"]
-    settings = {
+    settings: dict[str, Any] = {
         setting.name: call.flags[flag] if isinstance(setting.default, str) else _number(call, flag)
         for setting in fields(LateRule)
         if call.flags.given(flag := setting.name.replace("_", "-"))
@@ -242,11 +243,11 @@ def show(call: Call) -> None:
     _print_marks(call, directory, case.student)
     _print_lines(call, filter(None, (case.reason, *case.other_reasons)))
     for number, upload in enumerate(cases.uploads(directory, case), 1):
-        details = filter(None, (upload.label, upload.time, upload.is_counted and "counts"))
+        details = filter(None, (upload.label, upload.time, "counts" if upload.is_counted else ""))
         _print(call, f"--upload {number}: {upload.mark or 'not graded'} ({', '.join(details)})")
     for event in events_of(case.row, directory.record):
-        number = f" [undo {event.reversible}]" if event.reversible else ""
-        _print(call, f"{event.at}  {event.text}{' [undone]' if event.is_reversed else number}")
+        handle = f" [undo {event.reversible}]" if event.reversible else ""
+        _print(call, f"{event.at}  {event.text}{' [undone]' if event.is_reversed else handle}")
 
 
 def undo(call: Call) -> None:

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from labkit.base.output.sanitize import for_terminal
 from labkit.grading.submissions.attempts import Submission
 from labkit.grading.submissions.discovery import Download
 from labkit.instructor.gradebook.lms.roster import Roster
@@ -13,7 +14,7 @@ from labkit.instructor.gradebook.marks.marking import ClassState
 from labkit.instructor.gradebook.record.contents import Contents, work_digest
 from labkit.instructor.gradebook.record.facts import Fact, UngradedFile, Upload, UploadChoice
 from labkit.instructor.gradebook.record.record import Record
-from labkit.instructor.gradebook.sheet_intake import sheet_facts
+from labkit.instructor.gradebook.sheet_intake import is_older, older_note, sheet_facts
 from labkit.instructor.gradebook.upgrade import earlier_work_digests
 from labkit.lessons.checks.exercise import Exercise
 
@@ -63,6 +64,8 @@ def download_facts(
         if fact not in record.about(fact.student):
             facts.append(fact)
     if roster is not None:
+        if is_older(roster, record):
+            print(for_terminal(older_note(roster)))
         facts += sheet_facts(roster, last, record, is_with_download=True)
     return facts, given
 

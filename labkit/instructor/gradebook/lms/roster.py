@@ -7,6 +7,7 @@ import unicodedata
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
 
@@ -73,6 +74,7 @@ class Roster:
     """The time of its file, or 0 if that is unknown."""
 
 
+@lru_cache(maxsize=1 << 14)
 def fold(text: str) -> str:
     """Return the letters and digits of `text` in lower case, without accents on Latin letters."""
     decomposed = unicodedata.normalize("NFKD", text.casefold())
@@ -154,8 +156,8 @@ def _moodle(roster: Roster, rows: Sequence[tuple[Field, ...]]) -> Roster | None:
     landmarks = _english_landmarks(roster.header) or _translated_landmarks(roster.header, rows)
     if landmarks is None:
         return None
-    matches = {row: _PARTICIPANT.fullmatch(_value(row, landmarks.participant)) for row in rows}
-    numbers = {row: match[2] for row, match in matches.items() if match}
+    matches = ((row, _PARTICIPANT.fullmatch(_value(row, landmarks.participant))) for row in rows)
+    numbers = {row: match[2] for row, match in matches if match}
     columns = _moodle_columns(roster.header, list(numbers), landmarks)
     people = tuple(_participant(row, number, columns) for row, number in numbers.items())
     return replace(roster, platform="moodle", people=people, maximum_column=landmarks.maximum)
@@ -314,5 +316,5 @@ def _with_unique_labels(roster: Roster) -> Roster:
                 f"cannot read {roster.name}: it lists {person.label!r} twice",
                 hint="remove one row, or give two students of one name an id or email each",
             )
-        people[label] = replace(person, label=label)
+        people[label] = person if label == person.label else replace(person, label=label)
     return replace(roster, people=tuple(people.values()))

@@ -59,7 +59,7 @@ def parse_sheets(data: bytes, name: str) -> Iterator[Sheet]:
     except InvalidParameter as error:
         hint = "save it as UTF-8; in Excel: File > Save As > CSV UTF-8"
         raise InvalidParameter(error.message, hint=hint) from None
-    for delimiter in ",;\t|":
+    for delimiter in (",", *filter(text.__contains__, ";\t|")):
         yield Sheet(text, json.detect_encoding(data), delimiter, tuple(_rows(text, delimiter)))
 
 

@@ -154,7 +154,11 @@ def _with_lateness(
         origin = in_course_time(student.identity(attempt.upload.origin), record.deadline)
         own = timeline.status_of(attempt.work)
         status = own or timeline.current
-        if status and status.has_work is not False:
+        if (
+            status
+            and status.has_work is not False
+            and (status.late or status.is_draft or origin.is_draft)
+        ):
             origin = replace(origin, late=status.late or origin.late, is_draft=status.is_draft)
         late = lateness(origin, status.time if status else "", record.deadline, terms, stated_days)
         needs_worksheet = origin.platform == "moodle" and terms.late and not terms.waiver
@@ -164,7 +168,7 @@ def _with_lateness(
             late = Lateness(days=None, text=text, is_unreadable=True)
         return StudentAttempt(
             attempt=attempt,
-            origin=replace(origin, late=late.text),
+            origin=origin if origin.late == late.text else replace(origin, late=late.text),
             late=late,
             replays=record.replays(student.uploader, attempt.work),
             time=own.time if own else origin.submitted,

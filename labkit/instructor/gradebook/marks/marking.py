@@ -219,9 +219,10 @@ def _replayed_grade(
     elif counted.late.days != work.newest.late.days:
         notes.append("your earlier upload counts, because the later one would not get more")
     status = FAILED if (result.status, result.score) == ("partial", 0) else result.status
-    own = {"student": student.label, "attempt": counted.upload.attempt, "status": status}
+    fields = vars(result) | {"student": student.label, "attempt": counted.upload.attempt}
+    fields |= {"status": status, "notes": notes, "review": review}
     return Grade(
-        **vars(result) | own | {"notes": notes, "review": review},
+        **fields,
         origin=counted.origin,
         submitted_as=student.group,
         listed_as=student.listed_as,

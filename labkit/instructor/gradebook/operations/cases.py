@@ -240,11 +240,12 @@ def uploads(directory: GradeDirectory, case: Case) -> list[UploadOption]:
 
 def _upload_option(directory: GradeDirectory, case: Case, attempt: StudentAttempt) -> UploadOption:
     upload, mark = attempt.upload, None
+    files = directory.contents.handed_in(upload)
     if attempt.replays:
         mark = _mark_with(directory, case.student, UploadChoice(case.student, upload.work))
     return UploadOption(
         work=upload.work,
-        label=upload.attempt.partition(" (")[2].removesuffix(")") or upload.attempt,
+        label=(files and files.label) or upload.attempt,
         time=attempt.time,
         mark=mark,
         is_counted=upload.work == case.row.basis.work,

@@ -16,8 +16,8 @@ from labkit.instructor.gradebook.record.record import Record
 from labkit.instructor.gradebook.spreadsheet import spreadsheet
 from labkit.instructor.gradebook.tables import csv_text
 from labkit.instructor.gradebook.term import GradedExercise, term_table
-from labkit.lessons.checks.exercise import read_exercise_settings
 from labkit.records.course.course_config import Course
+from labkit.records.course.exercise_settings import read_exercise_settings
 from labkit.records.course.schedule import course_time, lesson_dates
 
 

@@ -10,7 +10,7 @@ import gc
 import json
 import os
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from datetime import datetime
 from pathlib import Path
 
@@ -22,18 +22,18 @@ from labkit.instructor.gradebook.record.record import Record
 
 RECORD_FILE = "record.jsonl"
 _VERSION = 2
+_LARGE_BYTES = 2 << 20
 
 
 @contextmanager
-def _collector_paused() -> Iterator[None]:
-    """Reading makes many objects and no garbage, and the collector would double its time."""
-    was_enabled = gc.isenabled()
+def _unseen_by_collector() -> Iterator[None]:
+    """A large record is millions of objects and no garbage. Scanning it costs more than reading."""
     gc.disable()
     try:
         yield
     finally:
-        if was_enabled:
-            gc.enable()
+        gc.freeze()
+        gc.enable()
 
 
 class RecordFile:
@@ -55,7 +55,8 @@ class RecordFile:
             )
         if size == self._read_bytes:
             return
-        with self.path.open("rb") as file, _collector_paused():
+        is_large = size - self._read_bytes > _LARGE_BYTES
+        with self.path.open("rb") as file, _unseen_by_collector() if is_large else nullcontext():
             file.seek(self._read_bytes)
             for line in file:
                 if line.endswith(b"\n"):

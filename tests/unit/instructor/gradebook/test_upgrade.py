@@ -1,11 +1,12 @@
 """Directories of earlier releases. Results of 0.9.0 have an `earlier_score`, and no kinds."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.grading.review_reason import ReasonKind
+from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.marks.grade import MarkChange
 
@@ -90,3 +91,15 @@ def test_a_damaged_result_is_left_to_be_graded_again(tmp_path, damage):
     (tmp_path / "grader/bo.json").write_text(json.dumps(STORED | {"student": "bo"}))
     (tmp_path / "grader/cy.json").write_text("{broken")
     assert [row.student for row in GradeDirectory(tmp_path).grades()] == ["bo"]
+
+
+@pytest.mark.parametrize(("twin", "is_listed"), [("bo", False), ("cy", True)])
+def test_a_decided_case_stays_decided_when_a_replay_gives_its_facts(tmp_path, twin, is_listed):
+    decided = "the same seed, 5, as: bo"
+    (tmp_path / "marks.json").write_text(json.dumps({"ada": {"work": "w", "reviewed": [decided]}}))
+    assert not load(tmp_path, work="w", review=[decided]).review
+    directory = GradeDirectory(tmp_path)
+    last = directory.record.last_replay("ada", "w")
+    reason = ReviewReason(ReasonKind.SEED, decided.replace("bo", twin), twins=[twin])
+    directory.add(replace(last, result=replace(last.result, review=[reason])))
+    assert bool(directory.grades()[0].review) == is_listed

@@ -1,8 +1,8 @@
 """Whole terms through the real commands: uploads, corrections, decisions, kills and exports.
 
 The model knows what each student really handed in, and when. Whatever labkit exports for a student
-whom the instructor has left alone must be the model's mark. Moodle's files have misleading times, and its
-worksheets come in any order, so only what they say can order its uploads.
+whom the instructor has left alone must be the model's mark. Moodle's files have misleading
+times, and its worksheets come in any order, so only what they say can order its uploads.
 """
 
 import csv
