@@ -107,6 +107,7 @@ def _status(person: Person, timeline: Timeline, *, is_outdated: bool) -> Status:
         late=person.origin.late,
         is_draft=person.origin.is_draft,
         time=person.time,
+        when=parse_time(person.time),
         has_work=person.has_work,
         is_outdated=timeline.current is not None and (step < 0 or (is_outdated and not step)),
     )
@@ -129,4 +130,4 @@ def _is_before(read_at: str, status: Status, timezone: str) -> bool:
         return False
     read = datetime.fromisoformat(read_at)
     read = read.astimezone(ZoneInfo(timezone)) if timezone else read
-    return f"{read:%Y-%m-%d %H:%M}" < parse_time(status.time)
+    return f"{read:%Y-%m-%d %H:%M}" < status.when

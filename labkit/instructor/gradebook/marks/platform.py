@@ -12,7 +12,6 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from labkit.grading.review_reason import ReasonKind, ReviewReason
-from labkit.instructor.gradebook.lms.moodle_status import parse_time
 from labkit.instructor.gradebook.marks.students import Student
 from labkit.instructor.gradebook.record.facts import Status, Upload
 from labkit.instructor.gradebook.record.record import Record
@@ -20,7 +19,7 @@ from labkit.instructor.gradebook.record.record import Record
 
 def moment(status: Status) -> str:
     """Return the time of a submission, so that it is the same in every language that we read."""
-    return parse_time(status.time) or status.time
+    return status.when or status.time
 
 
 class Timeline:
@@ -34,14 +33,14 @@ class Timeline:
         self._latest = {moment(status): status for status in self._statuses if status.time}
         self.times = list(self._latest)
         """The times of the submissions, oldest first."""
-        self.is_dated = all(parse_time(status.time) for status in self._latest.values())
+        self.is_dated = all(status.when for status in self._latest.values())
         if self.is_dated:
             self.times.sort()
         self._works: dict[str, str] = {}
-        for time in self.times:
-            offered = (s.work for s in statuses if s.work and moment(s) == time)
-            if work := next((w for w in offered if w not in self._works.values()), ""):
-                self._works[time] = work
+        # An older worksheet cannot take work from a newer one.
+        for status in sorted(statuses, key=lambda s: (s.is_outdated, s.when)):
+            if status.time and status.work and status.work not in self._works.values():
+                self._works.setdefault(moment(status), status.work)
         self._adopt_later_download()
         for status in statuses:
             if status.time and moment(status) not in self._works and self._was_saved_again(status):
@@ -71,7 +70,7 @@ class Timeline:
     def _was_saved_again(self, status: Status) -> bool:
         """Return whether known work came again, in files that are as new as this submission."""
         times = {upload.modified for upload in self._uploads if upload.work == status.work}
-        if len(times) < 2 or not parse_time(status.time):
+        if len(times) < 2 or not status.when or status.is_outdated:
             return False
         return max(times) >= datetime.fromisoformat(moment(status)).timestamp()
 
@@ -99,7 +98,7 @@ class Timeline:
         own = [
             status
             for time, status in self._latest.items()
-            if self._works.get(time, status.work) == work
+            if self._works.get(time, None if status.is_outdated else status.work) == work
         ]
         if own:
             return min(own, key=lambda status: (status.is_draft, bool(status.late)))

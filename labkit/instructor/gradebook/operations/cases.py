@@ -245,7 +245,7 @@ def _upload_option(directory: GradeDirectory, case: Case, attempt: StudentAttemp
         mark = _mark_with(directory, case.student, UploadChoice(case.student, upload.work))
     return UploadOption(
         work=upload.work,
-        label=(files and files.label) or upload.attempt,
+        label=(files and files.label.removeprefix(f"{upload.student}/")) or upload.attempt,
         time=attempt.time,
         mark=mark,
         is_counted=upload.work == case.row.basis.work,

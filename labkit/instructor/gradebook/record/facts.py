@@ -10,6 +10,7 @@ from labkit.grading.reports.result import Result
 from labkit.grading.review_reason import ReviewReason
 from labkit.grading.submissions.origin import Origin
 from labkit.grading.submissions.written import WrittenAnswer
+from labkit.instructor.gradebook.lms.moodle_status import parse_time
 from labkit.instructor.gradebook.policy import LateRule
 from labkit.records.course.judged_by import JudgedBy
 
@@ -167,6 +168,8 @@ class Status(Fact):
     """The time of the submission, in the worksheet's words."""
     work: str = ""
     """The work that came with the worksheet, or else was the student's newest."""
+    when: str = ""
+    """That time as "2026-11-03 14:00", or "" if its words cannot be read."""
     has_work: bool | None = None
     """Whether Moodle has a submission, or None if the worksheet does not tell."""
     is_outdated: bool = False
@@ -284,6 +287,8 @@ def fact_from_json(stored: dict[str, Any]) -> Fact:
         fields["result"] = result_from_json(fields["result"])
     elif kind is Decision:
         fields |= {"action": Action(fields["action"]), "basis": Basis(**fields["basis"])}
+    elif kind is Status and "when" not in fields:  # from version 1
+        fields["when"] = parse_time(fields["time"])
     elif kind is LatePolicy and fields["rule"] is not None:
         fields["rule"] = LateRule(**fields["rule"])
     return kind(**fields)

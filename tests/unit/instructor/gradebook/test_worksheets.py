@@ -130,6 +130,13 @@ def test_an_older_worksheet_undoes_nothing(classroom, older, modified):
     assert "Friday" in returning.stored_sheet(GradeDirectory(Path("grades"))).sheet.text
 
 
+def test_an_older_worksheet_does_not_make_late_work_punctual(classroom):
+    download(classroom, ADA, FIVE, "--roster", sheet(LATE_FRIDAY))
+    policy(classroom, RULE)
+    classroom.grade("--roster", sheet(TUESDAY))
+    assert row().final_score == 2
+
+
 def test_an_older_roster_undoes_nothing_and_a_newer_one_is_announced(classroom):
     for text, modified, score in (("ada\nbo", 2e9, "5"), ("cy\nbo", 1e9, "5"), ("cy\nbo", 3e9, "")):
         Path("class.csv").write_text(f"login\n{text}")
