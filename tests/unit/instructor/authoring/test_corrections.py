@@ -274,8 +274,7 @@ def test_grading_again_lists_the_changes_and_reviews_only_a_fall(room, judged_by
     correct(room)
     room.grade()
     assert (
-        "2 marks have changed; the exercise was corrected:\n"
-        "  ada: 4 → 5\n  bo: 5 → 4, undecided until you review it\n"
+        "2 marks have changed; the exercise was corrected:\n  ada: 4 → 5\n  bo: 5 → 4 (undecided)\n"
     ) in room.out
     for _ in range(2):
         assert list(room.review) == ["bo"]
