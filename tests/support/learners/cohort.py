@@ -206,10 +206,13 @@ def _run_class_in_worker(*args):
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the labs are still stopped
     # After `COMMAND &`, every descendant would ignore the students' Ctrl-C.
     signal.signal(signal.SIGINT, signal.default_int_handler)
-    with ExitStack() as stack:
-        with suppress(OSError):  # only root gets a network of its own
-            stack.enter_context(own_network())
-        return run_class(*args)
+    try:
+        with ExitStack() as stack:
+            with suppress(OSError):  # only root gets a network of its own
+                stack.enter_context(own_network())
+            return run_class(*args)
+    except KeyboardInterrupt:
+        os._exit(130)  # the pool would give this worker the next exercise
 
 
 def main():
