@@ -79,13 +79,15 @@ ALLOWED = {
         build.write run.keep_run
         manifest.write_manifest learner_copy.copy_course
         upgrade_hint_counts.upgrade_hint_counts
+        git_commands.merge_lines transaction.apply_changes transaction._write
+        lesson_copy.create lesson_copy.record_base upgrade_base.find_base
     """,
     "it reads the file, and keeps what the user put there": """
         adoption.adopt edition_archive.pack editions.label_handouts new_edition.begin_edition
         editions.record_edition generated_page._keep_earlier generated_page.write_page
         manifest.replace_notebook
         learner_copy._sync_notebook learner_copy._write released_ids._write
-        scaffold._append_entry scaffold.take_over
+        scaffold._append_entry scaffold.take_over transaction.finish_changes transaction._move
     """,
     "it has checked that the path is free or labkit's, or moved it to the trash": """
         cleanup.remove_drill files.clear_directory hand_in._write learner_copy._remove_if_untouched

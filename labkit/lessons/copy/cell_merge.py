@@ -10,7 +10,7 @@ from __future__ import annotations
 import hashlib
 import re
 import textwrap
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from typing import Any
 
 from labkit.records.course.markup import BLANK, level_of, source_of, tags_of
@@ -149,26 +149,33 @@ def merge(
     """Return the cells of an updated copy. A cell that both sides changed stays the learner's."""
     by_id = {_id(cell): cell for cell in theirs}
     untouched = {ident for ident, cell in by_id.items() if given.get(ident) == _hash(cell)}
-    merged: list[Mapping[str, Any]] = []
+    merged = {ident: cell for ident, cell in by_id.items() if ident not in untouched}
     for cell in ours:
         ident = _id(cell)
         if ident not in by_id:
             if ident not in given:  # otherwise the learner deleted it
-                merged.append(cell)
+                merged[ident] = cell
         elif ident in untouched and given[ident] != _hash(cell):
-            merged.append(cell)
+            merged[ident] = cell
         else:
-            merged.append(_with_course_metadata(by_id[ident], cell))
-    present = {_id(cell) for cell in merged}
-    before = ""
-    for ident, cell in by_id.items():
-        if ident not in present and ident not in untouched:
-            indexes = [n for n, other in enumerate(merged) if _id(other) == before]
-            merged.insert(indexes[0] + 1 if indexes else 0, cell)
-            present.add(ident)
-        if ident in present:
-            before = ident
-    return merged
+            merged[ident] = _with_course_metadata(by_id[ident], cell)
+    return [merged[ident] for ident in arranged(map(_id, ours), by_id, merged)]
+
+
+def arranged(leading: Iterable[str], other: Iterable[str], kept: Container[str]) -> list[str]:
+    """Return the `kept` IDs of two versions of a notebook, in the order of `leading`.
+
+    An ID that only `other` has follows its predecessor there: `b a` and `a x b` give `b a x`.
+    """
+    followers: dict[str | None, list[str]] = {None: []}
+    followers |= {ident: [ident] for ident in leading if ident in kept}
+    predecessor = None
+    for ident in other:
+        if ident in followers:
+            predecessor = ident
+        elif ident in kept:
+            followers[predecessor].append(ident)
+    return [ident for group in followers.values() for ident in group]
 
 
 def _with_course_metadata(theirs: _Cell, ours: _Cell) -> _Cell:

@@ -1,4 +1,4 @@
-"""The git commands with which a course is published and fetched."""
+"""The git commands with which a course is published, fetched and merged."""
 
 from __future__ import annotations
 
@@ -16,6 +16,8 @@ from labkit.base.files.git_environment import git_environment
 from labkit.base.output.sanitize import for_terminal
 
 _FETCH_TIMEOUT_S = 120
+_MAX_COUNTED_CONFLICTS = 127
+"""The highest exit status of `git merge-file` that is no error."""
 _CREDENTIALS = re.compile(r"(?i)^(https?://)[^/]*@")
 
 
@@ -99,6 +101,25 @@ def ignored_files(folder: Path, names: Iterable[str]) -> list[str]:
         paths = os.fsencode("\0".join(names))
         output = _git(folder, *options, "check-ignore", "-z", "--stdin", stdin=paths).stdout
     return os.fsdecode(output).split("\0")[:-1]
+
+
+def merge_lines(base: str, first: str, second: str, labels: tuple[str, str]) -> tuple[str, bool]:
+    """Return two versions of `base` merged, and whether they had no conflict. Raises LabkitError.
+
+    `labels` name the two versions in the marks of a conflict. Also raises OSError.
+    """
+    if not shutil.which("git"):
+        raise CommandError("git, which merges the lines, is not installed", hint="install git")
+    with tempfile.TemporaryDirectory() as scratch:
+        for name, text in (("first", first), ("base", base), ("second", second)):
+            Path(scratch, name).write_bytes(text.encode(errors="replace"))
+        command = ["-c", "merge.conflictStyle=merge", "merge-file", "--stdout"]
+        command += ["-L", labels[0], "-L", "base", "-L", labels[1], "first", "base", "second"]
+        process = _git(Path(scratch), *command)
+    if not 0 <= process.returncode <= _MAX_COUNTED_CONFLICTS:
+        reason = for_terminal(process.stderr.decode(errors="replace").strip())
+        raise CommandError(f"git merge-file failed: {reason or process.returncode}")
+    return process.stdout.decode(), process.returncode == 0
 
 
 def _git(folder: Path, *args: str, stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:

@@ -25,6 +25,7 @@ from labkit.lessons.tutor.upgrade_advice import refuse_checks_in_metadata
 from labkit.records.course.files import chapter_path
 from labkit.records.course.notebook_file import read_document
 from labkit.records.course.private_content import public_document
+from labkit.records.course.recorded_base import checks_file
 
 _Requirement = TypeVar("_Requirement", bound=Callable[[Attempt], Any])
 _Outcome = Callable[[Attempt], str | None]
@@ -162,7 +163,7 @@ def load_lesson(number: str, notebook: Path | None = None) -> Lesson:
     notebook = notebook or chapter_path(number)
     document = public_document(read_document(notebook))
     lesson = read_lesson(number, document)
-    if (path := notebook.with_suffix(".checks.py")).is_file():
+    if (path := checks_file(notebook)).is_file():
         lesson = _with_checks_file(lesson, path, notebook)
     refuse_checks_in_metadata(lesson, document, notebook.stem)
     return lesson

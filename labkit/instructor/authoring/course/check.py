@@ -14,6 +14,8 @@ from typing import Any
 
 from labkit.base.errors import LabkitError
 from labkit.grading.submissions.written import written_questions, written_solutions
+from labkit.instructor.authoring.course.corrections.lesson_copy import LessonCopy, lesson_copies
+from labkit.instructor.authoring.course.corrections.merge_command import describe_corrections
 from labkit.instructor.authoring.course.images import undeclared_images
 from labkit.instructor.authoring.course.outcomes import unknown_choices
 from labkit.instructor.authoring.course.publish import locked_images
@@ -71,10 +73,11 @@ def check_course(course: Course) -> list[CourseProblem]:
         checks.append((f"notebooks/{path.name}", _check_chapter(course, number)))
     for name, folder in course.exercises.items():
         checks.append((f"exercises/{name}", _check_exercise(course, folder)))
-    problems = []
+    problems, copies = [], {copy.name: copy for copy in lesson_copies(course.root)}
     for file, check in checks:
+        copy = copies.get(file) if course.root / file in _lessons(course) else None
         try:
-            for text in check:
+            for text in _check_copy(copy, check) if copy else check:
                 is_warning = text.startswith(_WARNING)
                 problems.append(CourseProblem(file, text.removeprefix(_WARNING), is_warning))
         except LabkitError as error:
@@ -82,6 +85,27 @@ def check_course(course: Course) -> list[CourseProblem]:
                 CourseProblem(file, "; ".join(filter(None, (error.message, error.hint))))
             )
     return [*problems, *_check_prerequisites(course), *_check_links(course)]
+
+
+def _lessons(course: Course) -> list[Path]:
+    return [*course.chapters.values(), *course.exercises.values()]
+
+
+def _check_copy(copy: LessonCopy, check: Iterator[str]) -> Iterator[str]:
+    """Yield the problems of a copy of labkit's lesson. Conflicts would cause others."""
+    if conflicts := copy.conflicts():
+        yield from conflicts
+        return
+    if corrections := describe_corrections(copy):
+        yield f"{_WARNING}{corrections}"
+    try:
+        texts = list(check)
+    except LabkitError as error:
+        texts = ["; ".join(filter(None, (error.message, error.hint)))]
+    for text in texts:
+        if re.search(r"checks file|\.checks\.py", text) and not copy.yours(copy.checks_name):
+            text += f". To change labkit's checks: labkit course edit checks {Path(copy.name).stem}"
+        yield text
 
 
 def describe_step(step: Step) -> str:

@@ -18,6 +18,11 @@ from labkit.commands.subcommand_dispatch import run_subcommand
 from labkit.commands.surface import Surface
 from labkit.instructor.authoring.course import scaffold
 from labkit.instructor.authoring.course.check import CourseProblem, check_course
+from labkit.instructor.authoring.course.corrections.merge_command import (
+    declare_base,
+    merge_copies,
+    select_copies,
+)
 from labkit.instructor.authoring.course.last_publication import LastPublication
 from labkit.instructor.authoring.course.publish import (
     PublishedChange,
@@ -26,6 +31,7 @@ from labkit.instructor.authoring.course.publish import (
     released_until,
     write_preview,
 )
+from labkit.instructor.authoring.course.upgrade import upgrade_lessons
 from labkit.instructor.authoring.course.workshop import TIMETABLE, create_workshop
 from labkit.instructor.authoring.exercise.template import TEMPLATE_FLAGS
 from labkit.instructor.authoring.exercise.validation_record import validation_warning
@@ -41,6 +47,7 @@ from labkit.records.course.course_config import BUILTIN, Course, load_course
 from labkit.records.course.course_directory import COURSE_FILE, protect_originals
 from labkit.records.course.links import notebooks_of, supporting_files
 from labkit.records.course.published_list import PUBLISHED_RECORD, written_hashes
+from labkit.records.course.recorded_base import BASE
 from labkit.records.course.schedule import course_time, week_dates
 
 TABLE = Tree(
@@ -88,10 +95,22 @@ TABLE = Tree(
         ),
         Command(
             "edit",
-            "chapter|exercise NAME",
-            "Copy one of labkit's chapters or exercises into your course",
+            "chapter|checks|exercise NAME",
+            "Copy one of labkit's chapters, its checks, or an exercise into your course",
             "cli:edit",
             operands=(2, 2),
+        ),
+        Command(
+            "merge",
+            "[OPTIONS] [NAME...]",
+            "Merge labkit's corrections into these lessons that you have edited, or into all",
+            "cli:merge",
+            operands=(0, None),
+            flags="""
+--dry-run     | Show the corrections, and merge nothing
+--from string | The release that you copied, for a lesson whose starting point is unknown
+--keep        | Keep such a lesson as it is, and merge only later corrections
+""",
         ),
         Command(
             "preview",
@@ -203,10 +222,11 @@ def _report(call: Call, result: CopyResult) -> int:
     return 1 if result.unreadable else 0
 
 
-def _own_course() -> Course:
+def _own_course(call: Call) -> Course:
     for directory in (Path.cwd(), *Path.cwd().parents):
         if (directory / COURSE_FILE).is_file():
             protect_originals(directory)
+            upgrade_lessons(directory, partial(_say, call))
             return load_course(directory)
     raise CommandError(
         f"there is no {COURSE_FILE} in this directory or above it",
@@ -254,15 +274,16 @@ def _new_workshop(call: Call, folder: Path, day: datetime.date) -> None:
     _write_lectures(call, course, list(course.chapters))
 
 
-def _kind(call: Call) -> str:
-    if call.args[0] not in ("chapter", "exercise"):
-        raise InvalidParameter(f"expected `chapter` or `exercise`, not {call.args[0]!r}")
+def _kind(call: Call, kinds: Sequence[str] = ("chapter", "exercise")) -> str:
+    if call.args[0] not in kinds:
+        expected = " or ".join(f"`{kind}`" for kind in kinds)
+        raise InvalidParameter(f"expected {expected}, not {call.args[0]!r}")
     return call.args[0]
 
 
 def add(call: Call) -> None:
     """Run `labkit course add`."""
-    kind, course, name = _kind(call), _own_course(), call.args[1]
+    kind, course, name = _kind(call), _own_course(call), call.args[1]
     incident, borrowed, platform = (call.flags[name] for name in ("incident", "borrow", "platform"))
     if kind == "exercise":
         if incident and not platform:
@@ -287,13 +308,35 @@ def add(call: Call) -> None:
 
 def edit(call: Call) -> None:
     """Run `labkit course edit`."""
-    _say(call, *map(os.path.relpath, scaffold.take_over(_own_course(), _kind(call), call.args[1])))
-    _say(call, "The course now uses this copy, which no longer gets labkit's corrections.")
+    kind, name = _kind(call, ("chapter", "checks", "exercise")), call.args[1]
+    _say(call, *map(os.path.relpath, scaffold.take_over(_own_course(call), kind, name)))
+    if kind == "chapter":
+        _say(call, f"It uses labkit's checks. To change them too: labkit course edit checks {name}")
+    _say(
+        call,
+        f"The course now uses this copy. Keep {BASE}/, which records what it began from:",
+        "after an upgrade, `labkit course merge` brings you labkit's corrections.",
+    )
+
+
+def merge(call: Call) -> int:
+    """Run `labkit course merge`."""
+    release, keep, dry_run = (call.flags[name] for name in ("from", "keep", "dry-run"))
+    if sum(map(bool, (release, keep, dry_run))) > 1:
+        raise InvalidParameter("--dry-run, --from and --keep cannot be combined", hint="give one")
+    if (release or keep) and not call.args:
+        hint = "`labkit course merge` names the lessons that need one of them"
+        raise InvalidParameter("--from and --keep need the name of a lesson", hint=hint)
+    root, say = _own_course(call).root, partial(_say, call)
+    if release or keep:
+        declare_base(select_copies(root, call.args), release)
+        upgrade_lessons(root, say)
+    return 0 if merge_copies(select_copies(root, call.args), say, dry_run=dry_run) else 1
 
 
 def preview(call: Call) -> int:
     """Run `labkit course preview`."""
-    course = _own_course()
+    course = _own_course(call)
     status = _report(call, write_preview(course, course.root / "preview"))
     _say(call, "Open preview/start.md in JupyterLab. To start afresh, delete preview/.")
     return status
@@ -301,7 +344,7 @@ def preview(call: Call) -> int:
 
 def lecture(call: Call) -> None:
     """Run `labkit course lecture`."""
-    course = _own_course()
+    course = _own_course(call)
     _write_lectures(call, course, _chapter_numbers(course, call.args))
 
 
@@ -335,7 +378,7 @@ def check(call: Call) -> int:
     if call.args and not call.flags["run"]:
         hint = "add --run, or run `labkit course check` alone in the course's directory"
         raise InvalidParameter(f"{call.args[0]!r} would select what to run", hint=hint)
-    course = _own_course()
+    course = _own_course(call)
     errors = _count_errors(call, check_course(course))
     if call.flags["run"] and not errors:
         from labkit.instructor.authoring.course.trial_run import run_course
@@ -353,7 +396,7 @@ def check(call: Call) -> int:
 
 def publish(call: Call) -> None:
     """Run `labkit course publish`."""
-    whole, out, dry_run = _own_course(), Path(call.args[0]), call.flags["dry-run"]
+    whole, out, dry_run = _own_course(call), Path(call.args[0]), call.flags["dry-run"]
     # A correction must not take back a week that was released early.
     course = _released(call, whole, max([course_time(whole), *release_times(out)]))
     last = LastPublication(whole, course, out)
@@ -386,7 +429,7 @@ def site(call: Call) -> int:
         raise CommandError("cannot build a site without Zensical and ipykernel", hint=hint)
     from labkit.instructor.authoring.course.site.build import build_course_site
 
-    whole, out, names = _own_course(), Path(call.args[0]), call.args[1:]
+    whole, out, names = _own_course(call), Path(call.args[0]), call.args[1:]
     if names and call.flags["no-run"]:
         raise InvalidParameter("--no-run cannot be combined with chapters to run")
     numbers = [] if call.flags["no-run"] else _chapter_numbers(whole, names)

@@ -25,6 +25,7 @@ from labkit.records.course.course_directory import COURSE_FILE, builtin_course
 from labkit.records.course.editions import EDITIONS_FILE
 from labkit.records.course.links import supporting_files
 from labkit.records.course.published_list import PUBLISHED_RECORD, written_hashes
+from labkit.records.course.recorded_base import BASE
 
 _RECORDS = (RELEASED_IDS, f"exercises/{EDITIONS_FILE}")
 """The files of a course that publishing itself writes."""
@@ -73,7 +74,7 @@ def _source_files(course: Course) -> Iterator[Path]:
     visited: set[str] = set()
     for root in (course.root, builtin_course()):
         yield root / COURSE_FILE
-        for top in ("notebooks", "exercises"):
+        for top in ("notebooks", "exercises", BASE):
             for directory, directories, names in os.walk(root / top, followlinks=True):
                 real = os.path.realpath(directory)
                 directories[:] = sorted(set(directories) - {"__pycache__"})

@@ -63,6 +63,7 @@ from labkit.records.course.published_list import (
     list_text,
     written_hashes,
 )
+from labkit.records.course.recorded_base import checks_file
 from labkit.records.course.upgrade_course import UPGRADE_NOTICE
 
 _PAGE = ".page.md"
@@ -109,7 +110,7 @@ def released_until(course: Course, day: datetime.date) -> Course:
         day = datetime.datetime.combine(day, datetime.time.max)
     sections, withheld, released = [], set[Path](), set[Path]()
     for section in course.sections:
-        checks = [path.with_suffix(".checks.py") for path in section.chapters]
+        checks = map(checks_file, section.chapters)
         paths = {path.resolve() for path in (*section.files, *section.chapters, *checks)}
         if section.is_draft:
             withheld |= paths
@@ -248,7 +249,7 @@ def _write_source(course: Course, root: Path) -> dict[str, str]:
         for path in week.chapters:
             reason = f"a chapter of {week.title}; .course has its answers"
             copied[f"notebooks/{path.name}"] = path, reason
-            checks = path.with_suffix(".checks.py")
+            checks = checks_file(path)
             if checks.exists():
                 copied[f"notebooks/{checks.name}"] = checks, "the chapter's checks and hints"
         for folder in week.exercises:

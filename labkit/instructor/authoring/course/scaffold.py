@@ -12,8 +12,9 @@ from pathlib import Path
 
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.files.private_directory import make_private
-from labkit.base.files.stored_file import replace_file
+from labkit.base.files.stored_file import locked, replace_file
 from labkit.base.files.text_files import read_text
+from labkit.instructor.authoring.course.corrections.lesson_copy import LessonCopy
 from labkit.instructor.authoring.course.released_ids import record_own_exercise
 from labkit.instructor.authoring.course.term_plan import TERM_PLAN, Week
 from labkit.instructor.authoring.exercise.editions import handed_out_editions
@@ -24,8 +25,9 @@ from labkit.records.course.course_config import BUILTIN, CHAPTER_NAME, Course, l
 from labkit.records.course.course_directory import COURSE_FILE, builtin_course
 from labkit.records.course.editions import EDITIONS_DIRECTORY, EDITIONS_FILE
 from labkit.records.course.image_lock import LOCK_NAME
-from labkit.records.course.links import links_in, supporting_files
+from labkit.records.course.links import supporting_files
 from labkit.records.course.notebook_file import notebook_cell, notebook_text
+from labkit.records.course.recorded_base import BASE, checks_file
 from labkit.records.course.upgrade_course import THIS_VERSION
 
 _AGENTS_FILE = "for-assistants.md"
@@ -158,7 +160,7 @@ def repeat_course(course: Course, folder: Path, start: datetime.date) -> datetim
     with tempfile.TemporaryDirectory(dir=folder.parent) as staging:
         copy = Path(staging, "course")
         _create({copy / COURSE_FILE: text})
-        for name in ("notebooks", "exercises"):
+        for name in ("notebooks", "exercises", BASE):
             if (course.root / name).is_dir():
                 shutil.copytree(course.root / name, copy / name, ignore=records)
         for path in used:
@@ -240,33 +242,41 @@ def _append_entry(course: Course, key: str, name: str) -> None:
 
 
 def take_over(course: Course, kind: str, name: str) -> list[Path]:
-    """Copy one of labkit's chapters or exercises into the course, and return the new files."""
-    entries = (course.chapters if kind == "chapter" else course.exercises).values()
+    """Copy labkit's `chapter`, `exercise` or a chapter's `checks`, and return the new files."""
+    lesson_kind = "exercise" if kind == "exercise" else "chapter"
+    entries = (course.exercises if kind == "exercise" else course.chapters).values()
     name = name.removeprefix(BUILTIN)
     source = next((path for path in entries if name in (path.stem, path.name[:2])), None)
     if source is None:
         known = ", ".join(path.stem for path in entries)
-        raise InvalidParameter(f"the course has no {kind} {name!r}", hint=f"one of: {known}")
-    target = course.root / source.parent.name / source.name
-    created = [target] if kind == "exercise" else [target, target.with_suffix(".checks.py")]
-    _require_absent(*created)
-    if kind == "exercise":
-        caches = shutil.ignore_patterns("__pycache__")
-        shutil.copytree(source, target, ignore=caches)
-        for earlier in handed_out_editions(Exercise.load(source), target.parent):
-            copy = target.parent / EDITIONS_DIRECTORY / earlier.edition / earlier.name
-            if not copy.exists():
-                created.append(shutil.copytree(earlier.folder, copy, ignore=caches))
-        record_own_exercise(course, source.name)
-    else:
-        for link in sorted(set(links_in(f"notebooks/{source.name}", source))):
-            picture = course.root / link
-            if picture.suffix not in (".ipynb", ".md") and not picture.exists():
-                created.append(picture)
-        for path in created:
-            copy_file(builtin_course() / path.relative_to(course.root), path)
-    entry = re.escape(source.stem)
-    pattern = rf"""(\b{kind}s\s*=\s*\[[^\]]*?["']){BUILTIN}({entry}["'])"""
-    file = course.root / COURSE_FILE
-    replace_file(file, re.sub(pattern, r"\1\2", read_text(file)))
+        raise InvalidParameter(f"the course has no {lesson_kind} {name!r}", hint=f"one of: {known}")
+    copy = LessonCopy(course.root, f"{source.parent.name}/{source.name}", builtin_course())
+    target, checks, created = course.root / copy.name, course.root / copy.checks_name, []
+    with locked(course.root / COURSE_FILE):
+        _require_absent(checks)
+        if kind != "checks" or source != target or not copy.has_base:
+            _require_absent(target)
+            created += _copy_lesson(course, copy)
+            entry = re.escape(source.stem)
+            pattern = rf"""(\b{lesson_kind}s\s*=\s*\[[^\]]*?["']){BUILTIN}({entry}["'])"""
+            file = course.root / COURSE_FILE
+            replace_file(file, re.sub(pattern, r"\1\2", read_text(file)))
+        if kind == "checks":
+            copy_file(checks_file(target), checks)
+            created.append(checks)
+    return created
+
+
+def _copy_lesson(course: Course, copy: LessonCopy) -> list[Path]:
+    """Copy a chapter, or an exercise with those of its editions that students have."""
+    created = [course.root / name for name in copy.create()]
+    if copy.is_chapter:
+        return created
+    target = course.root / copy.name
+    created, caches = [target], shutil.ignore_patterns("__pycache__")
+    for earlier in handed_out_editions(Exercise.load(copy.source / copy.name), target.parent):
+        folder = target.parent / EDITIONS_DIRECTORY / earlier.edition / earlier.name
+        if not folder.exists():
+            created.append(shutil.copytree(earlier.folder, folder, ignore=caches))
+    record_own_exercise(course, target.name)
     return created

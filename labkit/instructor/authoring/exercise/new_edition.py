@@ -49,7 +49,7 @@ def begin_edition(
         for path in (exercise.notebook_path, exercise.solution_path)
     }
     # In this order, work on the earlier edition keeps its variants wherever the command is killed.
-    place = _keep(exercise, name)
+    place = keep_edition(exercise, name)
     for path, document in documents.items():
         replace_file(path, serialize(document))
     if lists:
@@ -166,7 +166,8 @@ def _stamped(document: dict[str, Any], number: int) -> dict[str, Any]:
     return document
 
 
-def _keep(exercise: Exercise, name: str) -> Path:
+def keep_edition(exercise: Exercise, name: str) -> Path:
+    """Copy an exercise to its earlier editions, and return where. Raises OSError."""
     parent = exercise.folder.parent / EDITIONS_DIRECTORY
     parent.mkdir(exist_ok=True)
     if exercise.folder.is_relative_to(builtin_course() / "exercises"):  # as its others are shipped

@@ -13,6 +13,7 @@ from labkit.base.types import JsonDict
 from labkit.base.version import __version__
 from labkit.records.course.markup import source_of
 from labkit.records.course.notebook_file import read_document
+from labkit.records.course.recorded_base import checks_file
 
 _FORMAT = "3"
 """Runs of the first format have the names of the machine that made them."""
@@ -55,7 +56,7 @@ def _code_digest(notebook: Path) -> str:
     """Return a digest of what decides a run. A chapter's text can change without a new one."""
     cells = read_document(notebook)["cells"]
     code = [[cell.get("id"), source_of(cell)] for cell in cells if cell["cell_type"] == "code"]
-    checks = notebook.with_suffix(".checks.py")
+    checks = checks_file(notebook)
     code.append([__version__, _FORMAT, checks.read_text("utf-8") if checks.exists() else ""])
     return hashlib.sha256(json.dumps(code).encode()).hexdigest()
 
