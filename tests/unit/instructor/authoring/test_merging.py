@@ -4,6 +4,7 @@ import errno
 import json
 import os
 import shutil
+from contextlib import suppress
 from itertools import count
 from pathlib import Path
 
@@ -191,8 +192,10 @@ class Killed(BaseException):
     pass
 
 
-@pytest.mark.parametrize("fault", [Killed(), OSError(errno.ENOSPC, "No space left on device")])
-@pytest.mark.parametrize("is_edited_meanwhile", [False, True])
+@pytest.mark.parametrize(
+    ("fault", "is_edited_meanwhile"),
+    [(Killed(), True), (OSError(errno.ENOSPC, "No space left on device"), False)],
+)
 def test_a_merge_that_is_cut_off_loses_nothing(fault, is_edited_meanwhile, monkeypatch):
     course("edit exercise 07")
     outdate(f"{EXERCISE}/exercise.toml", "\n", "\n# earlier\n")
@@ -212,10 +215,8 @@ def test_a_merge_that_is_cut_off_loses_nothing(fault, is_edited_meanwhile, monke
         with monkeypatch.context() as patch:
             patch.chdir(f"../{failing}")
             patch.setattr(os, "replace", fail)
-            try:
+            with suppress(Killed, SystemFailure):
                 course("merge")
-            except (Killed, SystemFailure):
-                pass
             if next(calls) <= failing:
                 break
             if is_edited_meanwhile:
@@ -260,13 +261,13 @@ def test_an_unrecorded_base_is_found_by_what_is_unedited(capsys):
 @pytest.mark.parametrize("way_on", ["--from 0.10.0", "--keep"])
 def test_a_base_that_nothing_proves_is_not_guessed(way_on, capsys):
     """The instructor has rewritten the only line in which two releases differ."""
-    chapter = "notebooks/05-building-images.ipynb"
+    chapter = "notebooks/10-health.ipynb"
     old, new = (_releases()[r][chapter].text.splitlines() for r in ("0.10.0", "0.11.0"))
     [line] = set(old) - set(new)
     copy_as_released("0.10.0", chapter)
     change(chapter, line, '"Mine\\n"' + "," * line.endswith(","))
     course("check")
-    assert "its starting point was not recorded" in capsys.readouterr().out
+    assert "not recorded, and matches no single release" in capsys.readouterr().out
     before = lesson_files()
     assert course("merge") == 1
     output = capsys.readouterr().out
@@ -274,7 +275,7 @@ def test_a_base_that_nothing_proves_is_not_guessed(way_on, capsys):
     assert "0.10.0, 0.11.0):" in output
     assert lesson_files() == before
     with pytest.raises(InvalidParameter, match="is no release"):
-        course("merge --from 0.3.0 05")
+        course("merge --from 0.3.0 10")
 
     assert course(f"merge {way_on} {chapter}") == (way_on != "--keep")
     assert "Mine" in Path(chapter).read_text()

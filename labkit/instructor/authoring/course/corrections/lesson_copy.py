@@ -101,7 +101,10 @@ class LessonCopy:
         """Return a sentence for each conflict that a merge has left."""
         if not self.is_chapter:
             return list(describe_conflicts(files_below(self.root / self.name)))
-        names = [name + suffix for name in self.file_names for suffix in ("", CONFLICT_SUFFIX)]
+        return self._conflicts_in(self.file_names)
+
+    def _conflicts_in(self, names: list[str]) -> list[str]:
+        names = [name + suffix for name in names for suffix in ("", CONFLICT_SUFFIX)]
         return list(describe_conflicts(self.root / name for name in names))
 
     def record_base(self, versions: Mapping[str, FileVersion | None]) -> None:
@@ -134,10 +137,10 @@ class LessonCopy:
 
     def merged(self) -> list[Change]:
         """Return the changes that merge labkit's corrections. Raises LabkitError and OSError."""
-        for description in self.conflicts():
+        names, changes = self.corrected_files(), []
+        for description in self._conflicts_in(names):
             raise Conflict(f"the last merge has left a {description}")
-        changes = []
-        for name in self.corrected_files():
+        for name in names:
             base, yours, corrected = self.base(name), self.yours(name), self.corrected(name)
             # Without its own checks or picture, a chapter uses labkit's.
             is_inherited = self.is_chapter and not yours and (base or name == self.checks_name)
