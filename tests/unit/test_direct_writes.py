@@ -35,7 +35,7 @@ ALLOWED = {
         assignment.judge_task exam_release.release_exam supervised._copy_exercise
         exercise_recorder.make_exports_portable repeat._in_a_copy
         scaffold.repeat_course seeds.write_deliveries template.create_exercise
-        runner._save_executed new_edition._keep pages.add_file pages.add_text pages.convert
+        runner._save_executed new_edition.keep_edition pages.add_file pages.add_text pages.convert
     """,
     "the path is the lab's (base/lab/lab_files.py), or in another directory of labkit's own": """
         course_sources._download_once course_sources._load course_sources.remove_downloaded_bundles
