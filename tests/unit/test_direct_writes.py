@@ -87,7 +87,8 @@ ALLOWED = {
         editions.record_edition generated_page._keep_earlier generated_page.write_page
         manifest.replace_notebook
         learner_copy._sync_notebook learner_copy._write released_ids._write
-        scaffold._append_entry scaffold.take_over transaction.finish_changes transaction._move
+        scaffold.add_chapter scaffold.add_exercise scaffold.take_over
+        transaction.finish_changes transaction._move upgrade._add_marks
     """,
     "it has checked that the path is free or labkit's, or moved it to the trash": """
         cleanup.remove_drill files.clear_directory hand_in._write learner_copy._remove_if_untouched

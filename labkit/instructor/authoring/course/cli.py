@@ -50,6 +50,7 @@ from labkit.records.course.published_list import PUBLISHED_RECORD, written_hashe
 from labkit.records.course.recorded_base import BASE
 from labkit.records.course.schedule import course_time, week_dates
 
+_WEEK_FLAG = "--week int | Insert its draft as the week with this number, instead of as the last\n"
 TABLE = Tree(
     program="labkit course",
     description="Take a course, or write and publish your own",
@@ -81,7 +82,9 @@ TABLE = Tree(
             operands=(1, 1),
             flags="""
 --from string  | The directory of your earlier course, whose dates are all moved
+--route string | The route to plan: full, short (without Swarm) or workshop
 --start string | The date of the first week (YYYY-MM-DD), instead of today
+--weeks int    | Divide the route into this many weeks of similar length
 --workshop     | Take only the afternoon workshop, and write its slides and its timetable
 """,
         ),
@@ -91,7 +94,7 @@ TABLE = Tree(
             "Add a chapter or an exercise from a working template",
             "cli:add",
             operands=(2, 2),
-            flags=TEMPLATE_FLAGS,
+            flags=TEMPLATE_FLAGS + _WEEK_FLAG,
         ),
         Command(
             "edit",
@@ -241,15 +244,26 @@ def _date(call: Call, flag: str, hint: str = "YYYY-MM-DD") -> datetime.date:
         raise InvalidParameter(f"--{flag} cannot be {call.flags[flag]!r}", hint=hint) from None
 
 
+def _number(call: Call, flag: str) -> int | None:
+    return int(call.flags[flag]) if call.flags.given(flag) else None
+
+
 def new(call: Call) -> None:
     """Run `labkit course new`."""
     folder, today = Path(call.args[0]), datetime.datetime.now().astimezone().date()
     start = _date(call, "start") if call.flags["start"] else today
-    if call.flags["workshop"]:
+    route, weeks = call.flags["route"], _number(call, "weeks")
+    if call.flags["from"] and (route or weeks is not None):
+        hint = "the copy has the weeks of your earlier course, so give only --from and --start"
+        raise InvalidParameter("--from cannot be combined with --route or --weeks", hint=hint)
+    if call.flags["workshop"] or route == "workshop":
+        if route not in ("", "workshop") or weeks is not None:
+            hint = "leave out --weeks, and any other route"
+            raise InvalidParameter("the workshop is a route of one afternoon", hint=hint)
         _new_workshop(call, folder, start)
         return
     if not call.flags["from"]:
-        scaffold.create_course(folder, start)
+        scaffold.create_course(folder, start, route or "full", weeks)
         _say(call, f"next: cd {quote(str(folder))}, and choose chapters and dates in {COURSE_FILE}")
         return
     earlier = Path(call.flags["from"]).absolute()
@@ -285,23 +299,27 @@ def add(call: Call) -> None:
     """Run `labkit course add`."""
     kind, course, name = _kind(call), _own_course(call), call.args[1]
     incident, borrowed, platform = (call.flags[name] for name in ("incident", "borrow", "platform"))
+    week = _number(call, "week")
     if kind == "exercise":
         if incident and not platform:
             platform = scaffold.main_platform(course)
         files = scaffold.add_exercise(
-            course, name, incident=incident, borrowed=borrowed, platform=platform
+            course, name, week, incident=incident, borrowed=borrowed, platform=platform
         )
     elif incident or borrowed or platform:
         raise InvalidParameter("a chapter has no incident", hint="labkit course add exercise …")
     else:
-        files = scaffold.add_chapter(course, name)
+        files = scaffold.add_chapter(course, name, week)
     _say(call, *map(os.path.relpath, files))
     if platform and not call.flags["platform"]:
         _say(
             call, f"The example is for {platform}, after your chapters; --platform chooses another."
         )
-    if len(load_course(course.root).sections) > len(course.sections):
-        _say(call, f"It is a draft at the end of {COURSE_FILE}, until you date it or move it.")
+    weeks = len(load_course(course.root).sections)
+    if weeks > len(course.sections):
+        _say(call, f"It is a draft: see week {week or weeks} of {COURSE_FILE}.")
+        if week is None:
+            _say(call, "For an earlier date, move that week up; --week N would have put it there.")
     else:
         _say(call, "It comes with the chapter of the same name, which is a draft.")
 

@@ -14,13 +14,19 @@ from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.files.private_directory import make_private
 from labkit.base.files.stored_file import locked, replace_file
 from labkit.base.files.text_files import read_text
+from labkit.base.output.listing import join_names
 from labkit.instructor.authoring.course.corrections.lesson_copy import LessonCopy
+from labkit.instructor.authoring.course.draft_week import with_draft_week
 from labkit.instructor.authoring.course.released_ids import record_own_exercise
-from labkit.instructor.authoring.course.term_plan import TERM_PLAN, Week
+from labkit.instructor.authoring.course.term_plan import Week, plan_term, week_minutes
 from labkit.instructor.authoring.exercise.editions import handed_out_editions
 from labkit.instructor.authoring.exercise.template import create_exercise
+from labkit.instructor.authoring.toml_text import toml_lines
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.copy.learner_copy import copy_file
+from labkit.lessons.copy.start_page import rounded_hours
+from labkit.lessons.outline.index import lesson_of
+from labkit.lessons.outline.navigation import Navigation
 from labkit.records.course.course_config import BUILTIN, CHAPTER_NAME, Course, load_course
 from labkit.records.course.course_directory import COURSE_FILE, builtin_course
 from labkit.records.course.editions import EDITIONS_DIRECTORY, EDITIONS_FILE
@@ -87,23 +93,37 @@ def is_blue(world):
 """
 
 
-def create_course(folder: Path, start: datetime.date) -> None:
-    """Write a course that names all of labkit's chapters, in the term plan's weeks from `start`."""
+def create_course(
+    folder: Path, start: datetime.date, route: str = "full", count: int | None = None
+) -> None:
+    """Write a course with labkit's `route`, in `count` weeks from `start`. Raises LabkitError."""
     builtin = load_course(builtin_course())
-    weeks = list(TERM_PLAN)
-    planned = {number for week in weeks for number in week.chapters}
-    if added := tuple(number for number in builtin.chapters if number not in planned):
-        weeks.append(Week(added, added, ""))  # an instructor's own, in a clone of labkit
-    text = _ABOUT_WEEKS
-    for index, week in enumerate(weeks):
-        text += f"\n[[weeks]]\ndate = {start + datetime.timedelta(weeks=index)}\n"
+    if route not in builtin.routes:
+        hint = f"one of: {', '.join(builtin.routes)}"
+        raise InvalidParameter(f"cannot plan the route {route!r}: there is none", hint=hint)
+    navigation, text = Navigation(builtin, route), _ABOUT_WEEKS
+    for index, week in enumerate(plan_term(navigation, count)):
+        hours = rounded_hours(week_minutes(navigation, week))
+        summary = ": ".join(filter(None, (f"about {hours:g} hours", week.outcome)))
+        text += f"\n[[weeks]]  # {summary}\n"
+        text += f"date = {start + datetime.timedelta(weeks=index)}\n"
+        text += toml_lines(about=_skipped_parts(navigation, week) or None)
         text += f"chapters = {_entry_list(week.notebooks(builtin))}\n"
-        if not set(week.exercises) <= set(week.chapters):
+        if not set(week.exercises) <= set(week.chapters) or not navigation.route.has_exercises:
             text += f"exercises = {_entry_list(week.exercise_folders(builtin))}\n"
     for section in builtin.sections:
         if not section.chapters:
             text += f"\n# Optional, for any week:\n# exercises = {_entry_list(section.exercises)}\n"
     write_course(folder, text, {"welcome.md": "Welcome to the course.\n"})
+
+
+def _skipped_parts(navigation: Navigation, week: Week) -> str:
+    """Return a sentence that names the parts of a week which its route leaves out, or ""."""
+    skipped = []
+    for number in week.chapters:
+        parts = [part.number for part in lesson_of(navigation.chapters[number]).parts]
+        skipped += [f"part {number}.{n}" for n in parts if navigation.route.skips(number, n)]
+    return f"Skip {join_names(skipped)}." if skipped else ""
 
 
 def _entry_list(lessons: Iterable[Path]) -> str:
@@ -184,8 +204,8 @@ def _create(files: dict[Path, str]) -> None:
         replace_file(path, text, mode=0o644)
 
 
-def add_chapter(course: Course, name: str) -> list[Path]:
-    """Write a small working chapter, list it in course.toml, and return its files."""
+def add_chapter(course: Course, name: str, week: int | None = None) -> list[Path]:
+    """Write a small working chapter, list it as a new `week` or the last, and return its files."""
     number = name[:2]
     if not CHAPTER_NAME.fullmatch(name):
         raise InvalidParameter(
@@ -197,7 +217,7 @@ def add_chapter(course: Course, name: str) -> list[Path]:
             f"cannot add {name}: {course.chapters[number].stem} has that number",
             hint="take any free number; the order comes from course.toml",
         )
-    cells = []
+    schedule, cells = with_draft_week(course, "chapters", name, week), []
     for kind, text in _CELLS:
         source = text.replace("NN", number)
         source = source.replace("TITLE", name[3:].replace("-", " ").capitalize())
@@ -206,7 +226,7 @@ def add_chapter(course: Course, name: str) -> list[Path]:
     path = course.root / "notebooks" / f"{name}.ipynb"
     checks = path.with_suffix(".checks.py")
     _create({path: notebook_text(cells), checks: _CHECKS.replace("NN", number)})
-    _append_entry(course, "chapters", name)
+    replace_file(course.root / COURSE_FILE, schedule)
     return [path, checks]
 
 
@@ -217,7 +237,13 @@ def main_platform(course: Course) -> str:
 
 
 def add_exercise(
-    course: Course, name: str, *, incident: str = "", borrowed: str = "", platform: str = ""
+    course: Course,
+    name: str,
+    week: int | None = None,
+    *,
+    incident: str = "",
+    borrowed: str = "",
+    platform: str = "",
 ) -> list[Path]:
     """Write a small working exercise, make it part of the course, and return its files."""
     if name in course.exercises or "/" in name:
@@ -226,19 +252,12 @@ def add_exercise(
             hint="choose another, or change the existing one: labkit course edit exercise NAME",
         )
     folder = course.root / "exercises" / name
+    schedule = with_draft_week(course, "exercises", name, week)
     files = create_exercise(folder, incident=incident, borrowed=borrowed, platform=platform)
-    drafts = [week for week in load_course(course.root).sections if week.is_draft]
-    if not any(folder in week.exercises for week in drafts):
-        _append_entry(course, "exercises", name)
+    drafts = [section for section in load_course(course.root).sections if section.is_draft]
+    if week or not any(folder in draft.exercises for draft in drafts):
+        replace_file(course.root / COURSE_FILE, schedule)
     return files
-
-
-def _append_entry(course: Course, key: str, name: str) -> None:
-    """Add a week at the end, as a draft."""
-    text = read_text(course.root / COURSE_FILE)
-    text += "\n[[sections]]\n" if "[[sections]]" in text else "\n[[weeks]]\n"
-    text += "draft = true  # not published until you replace this line with a date\n"
-    replace_file(course.root / COURSE_FILE, f'{text}{key} = ["{name}"]\n')
 
 
 def take_over(course: Course, kind: str, name: str) -> list[Path]:

@@ -1,10 +1,12 @@
-"""The manual's plans for a term. `labkit course new` writes that of the full route."""
+"""The weeks into which `labkit course new` divides a route."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from itertools import accumulate, pairwise
 from pathlib import Path
 
+from labkit.base.errors import InvalidParameter
 from labkit.lessons.outline.index import exercise_minutes, lesson_of
 from labkit.lessons.outline.navigation import Navigation
 from labkit.lessons.outline.project import MilestoneStep
@@ -17,7 +19,7 @@ class Week:
 
     chapters: tuple[str, ...]
     exercises: tuple[str, ...]
-    outcome: str
+    outcome: str = ""
 
     def notebooks(self, course: Course) -> list[Path]:
         """Return those of the week's chapters that the course has."""
@@ -62,6 +64,51 @@ SHORT_TERM_PLAN = (
     Week(("25", "26"), (), "containerize an existing application, and ship a change"),
     Week(("27",), ("25", "26", "27"), "repair a cluster unaided"),
 )
+_PLANS = {"full": TERM_PLAN, "short": SHORT_TERM_PLAN}
+_MINUTES_IN_A_WEEK = 240
+
+
+def plan_term(navigation: Navigation, count: int | None = None) -> list[Week]:
+    """Return a route in `count` weeks, or else in those of its plan. Raises InvalidParameter.
+
+    A route without a plan gets weeks of about four hours.
+    """
+    route, numbers = navigation.route, navigation.numbers
+    plan = _PLANS.get(route.name, ())
+    planned = [number for week in plan for number in week.chapters]
+    added = tuple(number for number in numbers if number not in planned)
+    if plan and count in (None, len(plan)):
+        # In a clone of labkit, an instructor's own chapters are in no plan.
+        return [*plan, Week(added, added)] if added else list(plan)
+    order = [*planned, *added]
+    if count is not None and not 1 <= count <= len(order):
+        raise InvalidParameter(
+            f"cannot divide the route {route.name} into {count} weeks",
+            hint=f"it has {len(order)} chapters, so give a number from 1 to {len(order)}",
+        )
+
+    def week(chapters: list[str]) -> Week:
+        return Week(tuple(chapters), tuple(chapters) if route.has_exercises else ())
+
+    minutes = [week_minutes(navigation, week([number])) for number in order]
+    count = count or min(len(order), max(1, round(sum(minutes) / _MINUTES_IN_A_WEEK)))
+    return [week(order[start:end]) for start, end in pairwise(_even_cuts(minutes, count))]
+
+
+def _even_cuts(minutes: list[int], count: int) -> list[int]:
+    """Return the bounds of `count` runs of `minutes` whose sums have the least sum of squares.
+
+    `[3, 1, 1, 1]` in two runs gives `[0, 1, 4]`.
+    """
+    elapsed = [0, *accumulate(minutes)]
+    best = {0: (0, [0])}  # by the end of the last run: the cost so far, and the bounds
+    for _ in range(count):
+        previous, best = best, {}
+        for start, (cost, cuts) in previous.items():
+            for end in range(start + 1, len(elapsed)):
+                candidate = (cost + (elapsed[end] - elapsed[start]) ** 2, [*cuts, end])
+                best[end] = min(candidate, best.get(end, candidate))
+    return best[len(minutes)][1]
 
 
 def week_minutes(navigation: Navigation, week: Week) -> int:

@@ -10,15 +10,22 @@ from contextlib import suppress
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.files.stored_file import locked
+from labkit.base.files.stored_file import locked, replace_file
 from labkit.instructor.authoring.course.corrections.lesson_copy import lesson_copies
 from labkit.instructor.authoring.course.corrections.transaction import (
     finish_changes,
     is_interrupted,
 )
 from labkit.instructor.authoring.course.corrections.upgrade_base import find_base
+from labkit.lessons.copy.cell_merge import digest
+from labkit.lessons.copy.learner_copy import copy_file
+from labkit.records.course.course_config import available
+from labkit.records.course.course_copy import STATE
 from labkit.records.course.course_directory import COURSE_FILE
+from labkit.records.course.notebook_file import parse_document, serialize
+from labkit.records.course.upgrade_marks import upgrade_chapter
 
+_BACKUPS = f"{STATE}/before-upgrade"
 _ADDED = {"10-health": {"09"}, "26-shipping": {"19", "21", "23"}}
 """The prerequisites that labkit's chapters gained after 0.5.0."""
 
@@ -43,3 +50,26 @@ def upgrade_lessons(root: Path, say: Callable[[str], object]) -> None:
             with locked(root / COURSE_FILE), suppress(InvalidParameter):
                 if notice := find_base(copy):
                     say(notice)
+    for path in available(root, "chapters").values():
+        with suppress(InvalidParameter):
+            if notice := _add_marks(root, path):
+                say(notice)
+
+
+def _add_marks(root: Path, path: Path) -> str:
+    """Store a chapter with the marks that it is read with, so that its words can then change.
+
+    That also names the choices which its author has typed since the last command.
+    """
+    content = path.read_bytes()
+    document = parse_document(content)
+    upgraded = upgrade_chapter(document)
+    if upgraded == document:
+        return ""
+    backup = root / _BACKUPS / f"{path.stem}-{digest(content)}.ipynb"
+    copy_file(path, backup)
+    replace_file(path, serialize(upgraded))
+    return (
+        f"notebooks/{path.name} now has marks for its tasks and names for its choices, so that you "
+        f"can reword them. Reload it if it is open; your earlier file is in {_BACKUPS}."
+    )

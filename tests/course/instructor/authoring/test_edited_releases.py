@@ -71,7 +71,7 @@ def answer(cells):
 edit("../ada/{CHAPTERS[0]}", answer)
 os.chdir("../ada")
 moved = pathlib.Path(sys.path[0], "labkit/lessons").is_dir()
-store = importlib.import_module("labkit.lessons.progress.store" if moved else "labkit.progress.store")
+store = importlib.import_module("labkit" + ".lessons" * moved + ".progress.store")
 cells = json.loads(pathlib.Path({CHAPTERS[0]!r}).read_text())["cells"]
 part = next(cell["id"] for cell in cells if "labkit.learn(" in "".join(cell["source"]))
 store.record_part("16", part)

@@ -256,6 +256,8 @@ def test_an_unrecorded_base_is_found_by_what_is_unedited(capsys):
     assert "matches only the lesson of labkit 0.10.0, which" in capsys.readouterr().out
     first, *rest = texts(builtin_course() / chapter)
     assert texts(chapter) == [first, NOTE["source"], *rest]
+    [original] = Path(".labkit/before-upgrade").iterdir()
+    assert "#| task:" not in original.read_text()
 
 
 @pytest.mark.parametrize("way_on", ["--from 0.10.0", "--keep"])

@@ -4,8 +4,16 @@ import datetime
 
 import pytest
 
+from labkit.base.errors import InvalidParameter
+from labkit.client.selection import Selection
+from labkit.instructor.authoring.course.cli import main
 from labkit.instructor.authoring.course.scaffold import create_course
-from labkit.instructor.authoring.course.term_plan import SHORT_TERM_PLAN, TERM_PLAN, week_minutes
+from labkit.instructor.authoring.course.term_plan import (
+    SHORT_TERM_PLAN,
+    TERM_PLAN,
+    plan_term,
+    week_minutes,
+)
 from labkit.lessons.copy.start_page import entries, rounded_hours, route_minutes
 from labkit.lessons.outline.navigation import Navigation
 from labkit.records.course.course_config import load_course, number_of
@@ -54,13 +62,61 @@ def test_the_manual_gives_the_workshop_the_hours_of_the_table_of_routes():
     assert f"in about {rounded_hours(minutes_on('workshop')):g} hours plus breaks" in page
 
 
-def test_a_new_course_has_the_weeks_of_the_plan(tmp_path):
-    create_course(tmp_path, datetime.date(2027, 1, 11))
+def course(line):
+    return main(line.split(), selection=Selection.from_environment())
+
+
+@each_plan
+def test_a_new_course_has_the_weeks_of_the_plan(route, plan, tmp_path):
+    course(f"new {tmp_path} --start 2027-01-11 --route {route}")
     weeks = load_course(tmp_path).sections
-    for week, planned in zip(weeks, TERM_PLAN, strict=True):
+    for week, planned in zip(weeks, plan, strict=True):
         assert tuple(map(number_of, week.chapters)) == planned.chapters
         assert tuple(map(number_of, week.exercises)) == planned.exercises
     assert [weeks[0].date, weeks[-1].date] == [
         datetime.date(2027, 1, 11),
-        datetime.date(2027, 4, 12),
+        datetime.date(2027, 4, 12) if route == "full" else datetime.date(2027, 3, 15),
     ]
+    assert [week.about for week in weeks if week.about] == ["Skip part 20.2."] * (route == "short")
+
+
+@pytest.mark.parametrize(("route", "count"), [("full", 12), ("short", 7), ("short", 1)])
+def test_a_route_is_divided_into_even_weeks(route, count):
+    navigation = Navigation(COURSE, route)
+    plan = plan_term(navigation, count)
+    test_every_chapter_comes_once_and_after_its_prerequisites(route, plan)
+    minutes = [week_minutes(navigation, week) for week in plan]
+    assert (len(minutes), sum(minutes)) == (count, minutes_on(route))
+    assert max(minutes) < 1.4 * sum(minutes) / count, minutes
+
+
+@pytest.mark.parametrize(
+    "flags",
+    ["--route long", "--weeks 0", "--weeks 99", "--workshop --weeks 2", "--from . --route short"],
+)
+def test_a_plan_that_cannot_be_made_writes_nothing(flags, tmp_path):
+    with pytest.raises(InvalidParameter):
+        course(f"new {tmp_path}/new {flags}")
+    assert not (tmp_path / "new").exists()
+
+
+@pytest.mark.parametrize("newline", ["\n", "\r\n"])
+def test_a_week_is_added_where_it_is_asked_for(newline, tmp_path, monkeypatch):
+    create_course(tmp_path, datetime.date(2027, 1, 11), "short", 3)
+    monkeypatch.chdir(tmp_path)
+    file = tmp_path / "course.toml"
+    before = file.read_text().replace("\n[[weeks]]", "\n# Mine\n[[weeks]]")
+    file.write_text(before, newline=newline)
+    with pytest.raises(InvalidParameter, match="cannot add week 5: the course has 3"):
+        course("add chapter 30-first --week 5")
+    course("add chapter 30-first --week 2")
+    course("add exercise 30-first")
+    week = load_course(tmp_path).sections[1]
+    assert [path.stem for path in (*week.chapters, *week.exercises)] == ["30-first"] * 2
+    draft = (
+        "[[weeks]]\ndraft = true  # delete this line to publish the week, or replace it with a "
+        'date from 2027-01-11 to 2027-01-18\nchapters = ["30-first"]\n\n'
+    )
+    assert f"\n\n{draft}# Mine" in file.read_text()
+    assert file.read_text().replace(draft, "") == before
+    assert file.read_bytes().count(newline.encode()) == file.read_bytes().count(b"\n")

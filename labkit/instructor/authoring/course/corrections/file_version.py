@@ -12,6 +12,7 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.files.text_files import decode_exactly
 from labkit.records.course.markup import source_of
 from labkit.records.course.notebook_file import parse_document
+from labkit.records.course.upgrade_marks import upgrade_chapter, upgrade_exercise
 
 Cell = Mapping[str, Any]
 _OWN_METADATA = ("kernelspec", "language_info", "labkit_conversion")
@@ -37,9 +38,10 @@ class FileVersion:
 
     @cached_property
     def document(self) -> dict[str, Any]:
-        """The notebook that it is. Raises InvalidParameter."""
+        """The notebook in today's format, so that an upgrade is no change. Raises LabkitError."""
+        upgrade = upgrade_chapter if self.name.startswith("notebooks/") else upgrade_exercise
         try:
-            return parse_document(self.content)
+            return upgrade(parse_document(self.content))
         except InvalidParameter as error:
             raise InvalidParameter(f"cannot read {self.name}: {error.message}") from None
 

@@ -102,7 +102,7 @@ def merge_copies(copies: Sequence[LessonCopy], say: _Say, *, dry_run: bool) -> b
         say(f"Your earlier files are in {BACKUPS}. Reload those that are open in an editor.")
         say("next: labkit course check --run" if is_done else "next: resolve the errors above")
     elif dry_run:
-        say("Nothing was written.")
+        say("Nothing was merged.")
     elif is_done:
         say("Your copies have all of labkit's corrections.")
     return is_done
