@@ -1,6 +1,5 @@
 """Lessons that an earlier release copied and published get today's corrections, and keep edits."""
 
-import json
 from contextlib import chdir
 from pathlib import Path
 
@@ -116,10 +115,7 @@ def test_corrections_arrive_and_edits_and_progress_stay(release, tmp_path, monke
         assert parts_done("16") == {part}
         assert sum(text.endswith("!echo my answer") for text in texts(CHAPTERS[0])) == 1
         assert NOTE in texts(CHAPTERS[1])
-        published = json.loads(Path(".course", CHAPTERS[1]).read_text())["cells"]
-        assert {cell["id"] for cell in published if cell["cell_type"] == "code"} <= {
-            cell["id"] for cell in read_document(Path(CHAPTERS[1]))["cells"]
-        }
+        assert texts(CHAPTERS[1]) == texts(f"../published/{CHAPTERS[1]}")
         assert not [*Path().rglob("*.new.ipynb"), *Path().rglob("*.earlier.ipynb")]
 
 
