@@ -13,6 +13,7 @@ from labkit.client.diagnosis.lost_writes import (
     explanation_of,
     heading_of,
     missing_counts,
+    notes_on,
     totals_of,
 )
 from labkit.commands.surface import Surface, Table
@@ -114,7 +115,7 @@ def _writes(load: LoadSummary) -> str:
         example += "" if first in example else f" should show {first}"
         text += _paragraph(f"{heading_of(cause, load)} {repeated} For example: {example}")
         explained.add(explanation)
-    return text + _paragraph(totals_of(load["writes"]))
+    return text + "".join(map(_paragraph, [totals_of(load["writes"]), *notes_on(load["writes"])]))
 
 
 def _writes_cell(result: DisturbanceResult) -> str:
@@ -158,7 +159,7 @@ def _notes(load: LoadSummary) -> Iterator[str]:
     if load["problem"]:
         yield load["problem"]
     if untested := load.get("untested"):
-        yield f"No working page was tested: {untested['reason']}. Next, {untested['hint']}."
+        yield f"The run is inconclusive: {untested['reason']}. Next, {untested['hint']}."
     if load.get("ended_before_command"):
         yield "The load ended before the command did. To cover all of it, leave out --seconds."
     if load.get("unsettled"):

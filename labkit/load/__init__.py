@@ -15,8 +15,9 @@ that web-b was ready before its first answer, and calls the loss `not-listening`
 remedy, a readiness probe. `settling` decides when the rollout is over. `verdict` then says
 "failed", because a better manifest would have prevented the loss.
 
-With `--read`, each `request` writes an ID of its own. After a disturbance, `write_checker` has the
-`reader` ask for every acknowledged one. `writes` decides which are lost, `write_causes` finds why
+A `session` plays the run's `scenario`: it logs in, and then each `request` writes an ID of its own.
+After a disturbance, `write_checker` has the `reader` ask for every acknowledged one, if `controls`
+show that the reads can be believed. `writes` decides which are lost, `write_causes` finds why
 from what each replica's `storage` kept, and `write_report` adds the remedy.
 
 `run` connects the parts: `traffic` keeps a sender running, `tally` counts its results, and

@@ -13,19 +13,21 @@ notebooks/project.md lists every key. A project without the file is the course's
 
 from __future__ import annotations
 
-import json
 import re
 import tomllib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from difflib import get_close_matches
 from pathlib import Path, PurePosixPath
-from typing import Any
+from typing import Any, cast
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.files.text_files import SETTINGS_BYTES_MAX, read_text
+from labkit.load import scenario_table
 from labkit.load.options import LoadBody
-from labkit.load.request import ID, Request, parse_read, parse_request
+from labkit.load.request import header_lines
+from labkit.load.scenario import Scenario
+from labkit.load.scenario_table import ScenarioTable, parse_rate, parse_scenario
 
 FILE = "labkit.toml"
 _NAME = re.compile(r"[a-z0-9]([a-z0-9_.-]{0,61}[a-z0-9])?")
@@ -36,9 +38,7 @@ EXAMPLES = {
     "health": '"/healthz"',
     "entry": '"proxy"',
     "store": '"db", ["db", "queue"] or "/data"',
-    "write": """'POST /orders {"item": "{{id}}"}'""",
-    "read": '"/orders/{{response.id}}"',
-    "headers": '["Accept: application/json", "@.env.headers"]',
+    **scenario_table.EXAMPLES,
     "builds": '{orders = "api", proxy = {context = ".", dockerfile = "proxy/Dockerfile"}}',
     "manifests": '"deploy/overlays/dev"',
     "chart": '"charts/orders"',
@@ -55,6 +55,7 @@ class Build:
     context: str = "."
     dockerfile: str = "Dockerfile"
     target: str = ""
+    args: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -73,8 +74,8 @@ class Application:
     """The services that keep its data."""
     data_directory: str = ""
     """Where `service` keeps data itself."""
-    write: Request | None = None
-    read: Request | None = None
+    requests: ScenarioTable = field(default_factory=ScenarioTable, repr=False)
+    """The keys that describe its requests, with the lines of the files that `headers` names."""
     manifests: tuple[str, ...] = ("k8s",)
     chart: str = "chart"
     values: tuple[str, ...] = ()
@@ -87,17 +88,18 @@ class Application:
         """Whether it is the course's poll, of which the milestones know more than a file tells."""
         return self is POLL
 
+    @property
+    def scenario(self) -> Scenario | None:
+        """How to write to it and read from it, if the file tells."""
+        return parse_scenario(self.requests) if "write" in self.requests else None
+
     def load_options(self) -> LoadBody:
         """Return its requests as options for POST /v1/loads."""
-        if not (self.write and self.read):
-            return LoadBody(path=self.health)
-        return LoadBody(
-            method=self.write.method,
-            path=self.write.path,
-            data=self.write.body,
-            headers=[f"{name}: {value}" for name, value in self.write.headers],
-            read=self.read.path,
-        )
+        if "write" in self.requests:
+            return LoadBody(scenario=self.requests)
+        if "rate" in self.requests:
+            return LoadBody(path=self.health, rate=self.requests["rate"])
+        return LoadBody(path=self.health)
 
 
 POLL = Application(
@@ -126,55 +128,45 @@ def read_application(directory: Path) -> Application:
     """Return the application of a project. Raises InvalidParameter."""
     if not (directory / FILE).exists():
         return POLL
+    return _parse(_read_table(directory / FILE), directory)
+
+
+def read_requests(path: Path) -> ScenarioTable:
+    """Return the scenario of a file that may lack the other keys. Raises InvalidParameter."""
+    table = _read_table(path)
+    return _requests(table if "write" in table else {**table, "write": []}, path)
+
+
+def _read_table(path: Path) -> dict[str, Any]:
+    text = _read(path.parent, path.name)
     try:
-        table = tomllib.loads(_read(directory, FILE))
-    except (tomllib.TOMLDecodeError, RecursionError) as error:
-        raise InvalidParameter(
-            f"cannot read {FILE}: {error}", hint="put each text in quotation marks"
-        ) from None
-    return _parse(table, directory)
-
-
-def parse_write(line: str, header_lines: list[str]) -> Request:
-    """Return the request for `METHOD PATH [BODY]`. A JSON body gets that content type."""
-    method, path, body = [*line.split(maxsplit=2), "", "", ""][:3]
-    if not path.startswith("/"):
-        raise _invalid("write", "must be a method, a path, and perhaps a body")
-    if _is_json(body) and not any(h.lower().startswith("content-type") for h in header_lines):
-        header_lines = [*header_lines, "Content-Type: application/json"]
-    try:
-        request = parse_request(path, method, header_lines, body or None)
-    except InvalidParameter as error:
-        raise _invalid("write", f"is not valid: {_without_flag(error)}") from None
-    if not request.has_id:
-        raise _invalid("write", f"must contain {ID}, by which each write is found again")
-    return request
-
-
-def parse_read_path(path: str, write: Request) -> Request:
-    """Return the request for the key `read`."""
-    try:
-        return parse_read(path.removeprefix("GET "), write)
-    except InvalidParameter as error:
-        raise _invalid("read", f"is not valid: {_without_flag(error)}") from None
-
-
-def _without_flag(error: InvalidParameter) -> str:
-    return re.sub(r"^--\w+", "the path", re.sub(r"^-\w: ", "", error.message))
-
-
-def _is_json(body: str) -> bool:
-    try:
-        return isinstance(json.loads(body), dict | list)
-    except (ValueError, RecursionError):
-        return False
-
-
-def _parse(table: dict[str, Any], directory: Path) -> Application:
+        table = tomllib.loads(text)
+    except (tomllib.TOMLDecodeError, RecursionError, ValueError) as error:
+        hint = _toml_hint(text, str(error))
+        raise InvalidParameter(f"cannot read {path.name}: {error}", hint=hint) from None
     for key in table.keys() - EXAMPLES.keys():
         similar = get_close_matches(key.lower(), EXAMPLES, n=1)
         hint = f"did you mean {similar[0]}?" if similar else f"the keys are {', '.join(EXAMPLES)}"
-        raise InvalidParameter(f"{FILE}: there is no key {key!r}", hint=hint)
+        raise InvalidParameter(f"{path.name}: there is no key {key!r}", hint=hint)
+    return table
+
+
+def _toml_hint(text: str, error: str) -> str:
+    """Return what is most likely wrong with the line that an error names."""
+    position = re.search(r"at line (\d+)", error)
+    line = text.split("\n")[int(position[1]) - 1] if position else ""
+    if re.search("[“”‘’]", line):
+        return "use straight quotation marks instead of typographic ones"
+    if re.search(r"""(^|[=\[])\s*"[^"]*[{\[]\s*"[^\s,\]}]""", line):
+        return f"put single quotes around a text that contains double ones: {EXAMPLES['write']}"
+    if "Unescaped" in error or "hex value" in error:
+        return "put single quotes around a text that contains a backslash"
+    if line.count("{") > line.count("}"):
+        return "write a table in braces on one line"
+    return "put each text in quotation marks"
+
+
+def _parse(table: dict[str, Any], directory: Path) -> Application:
     for key in ("image", "service", "port", "health"):
         if key not in table:
             raise _invalid(key, "is missing")
@@ -187,8 +179,8 @@ def _parse(table: dict[str, Any], directory: Path) -> Application:
     directories = [place for place in places if place.startswith("/")]
     if len(directories) > 1:
         raise _invalid("store", "can have only one directory")
-    write, read = _requests(table, directory)
-    if places and not write:
+    requests = _requests(table, directory / FILE)
+    if places and "write" not in requests:
         raise _invalid("write", "is missing, and without it no check can tell if data survives")
     builds = {_image(name, "builds"): _build(value) for name, value in _table(table, "builds")}
     return Application(
@@ -200,8 +192,7 @@ def _parse(table: dict[str, Any], directory: Path) -> Application:
         builds=builds if image in builds else {image: Build(), **builds},
         stores=tuple(_name(place, "store") for place in places if place not in directories),
         data_directory="".join(directories),
-        write=write,
-        read=read,
+        requests=requests,
         manifests=_paths(table.get("manifests", "k8s"), "manifests") or Application.manifests,
         chart=_path(table.get("chart", Application.chart), "chart"),
         values=_paths(table.get("values", []), "values"),
@@ -213,28 +204,34 @@ def _parse(table: dict[str, Any], directory: Path) -> Application:
     )
 
 
-def _requests(table: dict[str, Any], directory: Path) -> tuple[Request | None, Request | None]:
-    if not table.keys() & {"write", "read", "headers"}:
-        return None, None
-    for key in ("write", "read"):
-        if key not in table:
-            raise _invalid(key, "is missing")
-    lines: list[str] = []
-    for line in _texts(table.get("headers", []), "headers"):
-        # As with curl, a token can stay in a file that is not in Git.
-        text = _read(directory, _path(line[1:], "headers")) if line.startswith("@") else line
-        lines += filter(None, text.splitlines())
-    write = parse_write(_text(table["write"], "write"), lines)
-    return write, parse_read_path(_text(table["read"], "read"), write)
+def _requests(table: dict[str, Any], path: Path) -> ScenarioTable:
+    requests = {key: table[key] for key in scenario_table.EXAMPLES if key in table}
+    if "headers" in requests:
+        requests["headers"] = []
+        for line in _texts(table["headers"], "headers"):
+            # As with curl, a token can stay in a file that is not in Git.
+            is_file = line.startswith("@")
+            text = _read(path.parent, _path(line[1:], "headers")) if is_file else line
+            requests["headers"] += header_lines(text)
+    try:
+        parse_rate(requests)
+        if requests.keys() - {"rate"} and not parse_scenario(requests).read:
+            raise InvalidParameter("`read` is missing", hint=f"as in: read = {EXAMPLES['read']}")
+    except InvalidParameter as error:
+        raise InvalidParameter(f"{path.name}: {error.message}", hint=error.hint) from None
+    return cast(ScenarioTable, requests)
 
 
 def _build(value: object) -> Build:
     fields = value if isinstance(value, dict) else {"context": value}
-    if fields.keys() - {"context", "dockerfile", "target"}:
-        raise _invalid("builds", "takes only context, dockerfile and target for an image")
+    if fields.keys() - {"context", "dockerfile", "target", "args"}:
+        raise _invalid("builds", "takes only context, dockerfile, target and args for an image")
     context = _path(fields.get("context", "."), "builds")
     dockerfile = _path(fields.get("dockerfile", f"{context}/Dockerfile"), "builds")
-    return Build(context, dockerfile, _text(fields.get("target", ""), "builds"))
+    args = fields.get("args", {})
+    if not isinstance(args, dict) or not all(isinstance(item, str) for item in args.values()):
+        raise _invalid("builds", 'takes a table of texts for args, such as {SITE = "shop"}')
+    return Build(context, dockerfile, _text(fields.get("target", ""), "builds"), args)
 
 
 def _read(directory: Path, name: str) -> str:

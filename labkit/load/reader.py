@@ -1,7 +1,8 @@
 """The read-back: it asks an application for each acknowledged write, until it can tell its state.
 
-`read_back` needs only an address, the two requests and the writes. As a process
-(`python -m labkit.load.reader`), it reads a `ReadJob` from stdin and prints a `ReadResult`.
+`read_back` needs only an address, the scenario and the writes. As a process
+(`python -m labkit.load.reader`), it reads a `ReadJob` from stdin. It prints what it is waiting for
+as JSON strings, and then a `ReadResult`.
 """
 
 from __future__ import annotations
@@ -10,188 +11,169 @@ import asyncio
 import json
 import random
 import time
-from collections import Counter, defaultdict
-from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
-from itertools import cycle
-from typing import NamedTuple
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from dataclasses import asdict, dataclass, field
 
 from labkit.base.types import JsonDict
-from labkit.load.exchange import Exchange, Target, open_socket
+from labkit.load import controls, refusals
+from labkit.load.controls import ControlledReads, Inconclusive, Response
+from labkit.load.exchange import Target
 from labkit.load.process import run_as_child
-from labkit.load.request import ID, Request, id_pattern, ids, is_acknowledgement
+from labkit.load.request import fill, ids
+from labkit.load.scenario import Scenario
+from labkit.load.session import Session, SessionState
 from labkit.load.writes import (
     FAILED,
     FOUND,
     MISSED,
     MISSES_MIN,
-    Answer,
     State,
     Write,
-    required_mentions,
     required_misses,
-    result_of,
     state_of,
 )
 
 _CONNECTIONS = 4
 """Python's own HTTP server lets five connections wait."""
-_BODY_MAX = 32 << 20
-_PAUSE_S = 0.5
 _FAILURES_MAX = 8
-"""After so many failed reads in a row, the rest would fail too."""
+"""After so many reads in a row without an answer, the rest would get none either."""
 _SAMPLE_SIZE, _SAMPLE_READS = 20, 4
-_SERIES = 0xFF
+_CONTROL_IDS = 5000
+"""The IDs that one read-back has for its controls. They sort before those of all other writes."""
+_VANISHED_S = 1.5
+"""The wait for writes that were stored before. No queue can hold them, as it can hold new ones."""
 
 
-@dataclass
+@dataclass(kw_only=True)
 class ReadJob:
     """What to read back, and what earlier read-backs have shown."""
 
     target: Target
-    write: Request
-    read: Request
+    scenario: Scenario
     id_prefix: str
     timeout_s: float
     """How long the store may go without showing another of the missing writes."""
+    rate: float = 10.0
+    """The reads per second, if the application limits them."""
+    session: SessionState | None = None
     writes: Sequence[Write] = ()
     replicas: int = 1
     """The most replicas that any workload has."""
-    mentions: int | None = None
-    """The result of `required_mentions`, or None if no write has been read yet."""
-    lost: Sequence[str] = ()
-    """The IDs that are known to be lost. They are read once more, but not waited for."""
+    seen: Sequence[str] = ()
+    """The IDs that an earlier read has found."""
+    given_up: Sequence[str] = ()
+    """The IDs that are known to have failed. They are read once more, but not waited for."""
     number: int = 0
     """How many read-backs came before."""
 
 
 @dataclass
 class ReadResult:
-    """The outcome of a read-back. Without `mentions`, not one write could be read."""
+    """The outcome of a read-back. `problem` and `hint` are about the unread writes."""
 
-    mentions: int | None
     absent: dict[str, State] = field(default_factory=dict)
     problem: str = ""
     hint: str = ""
+    is_controlled: bool = False
+    """Whether the controls have held. Otherwise no write counts as lost."""
+    is_final: bool = False
+    """Whether no later read-back can do better."""
+    rejected: list[str] = field(default_factory=list)
+    """The unread writes whose reads kept getting an error, while the controls held."""
+    unmet: str = ""
+    """What the read of an unfinished write shows instead of its condition."""
+    session: SessionState | None = None
+
+    @classmethod
+    def from_json(cls, fields: JsonDict) -> ReadResult:
+        absent = {key: State(state) for key, state in fields["absent"].items()}
+        session = SessionState.from_json(fields["session"])
+        return cls(**{**fields, "absent": absent, "session": session})
 
 
-class _Response(NamedTuple):
-    status: int
-    ids: Counter[str]
-    description: str
-
-    def about(self, identifier: str) -> Answer:
-        return Answer(self.status, self.ids[identifier])
-
-
-async def read_back(job: ReadJob) -> ReadResult:
-    """Return the writes that are not present. The first time, prove that the read shows a write."""
-    reader = _Reader(job)
-    if job.mentions is None and (failure := await reader.prove()):
-        return failure
-    return await reader.check()
+async def read_back(job: ReadJob, report: Callable[[str], None] = lambda _: None) -> ReadResult:
+    """Return the writes that are not present. `report` is told what a wait is for."""
+    session = Session(job.scenario, job.session)
+    reader = _Reader(job, session, report)
+    try:
+        result = await reader.check()
+    except Inconclusive as error:
+        # On one page of a list, the writes that it shows are there all the same.
+        unread = reader.not_found(job.writes) if error.is_final else job.writes
+        absent: dict[str, State] = {write.id: State.UNREAD for write in unread}
+        result = ReadResult(absent, str(error), error.hint, is_final=error.is_final)
+    result.session = session.state
+    return result
 
 
 class _Reader:
-    def __init__(self, job: ReadJob) -> None:
-        self._job, self._mentions = job, job.mentions or 0
-        self._pattern = id_pattern(job.id_prefix)
-        self._unused_ids = ids(job.id_prefix, _SERIES - job.number % 0x80)
+    def __init__(self, job: ReadJob, session: Session, report: Callable[[str], None]) -> None:
+        self._job, self._report = job, report
+        unused_ids = ids(job.id_prefix, 0, job.number * _CONTROL_IDS)
+        self._source = ControlledReads(session, job.target, unused_ids, job.timeout_s, job.rate)
         self._reads: defaultdict[str, str] = defaultdict(str)
-        self._problem = ""
-
-    async def _send(self, request: Request, identifier: str) -> _Response:
-        target = self._job.target
-        exchange = Exchange(target, request, identifier, _BODY_MAX)
-        try:
-            with open_socket(target) as sock:
-                async with asyncio.timeout(target.timeout_s):
-                    await exchange.run(sock)
-        except (OSError, EOFError) as error:
-            return _Response(0, Counter(), exchange.describe(error)[1])
-        if len(exchange.body) == _BODY_MAX:
-            return _Response(0, Counter(), "the response is larger than 32 MiB")
-        mentions = Counter(match.decode() for match in self._pattern.findall(exchange.body))
-        return _Response(exchange.status, mentions, str(exchange.rejection()))
-
-    async def _get(self, path: str, identifier: str) -> _Response:
-        return await self._send(replace(self._job.read, path=path), identifier)
-
-    # -- whether the read shows a write at all -----------------------------------------------------
-
-    async def prove(self) -> ReadResult | None:
-        """Learn how a response shows a write. Return the reason if none does in time."""
-        writes = [write for write in self._job.writes if write.read_path]
-        if not writes:
-            problem = f"the write's response is not JSON with the field for {self._job.read.path}"
-            hint = "send one write with curl, and look at its response"
-            return ReadResult(mentions=None, problem=problem, hint=hint)
-        deadline, unused = time.monotonic() + self._job.timeout_s, next(self._unused_ids)
-        for write in cycle((writes[0], writes[-1])):
-            control = await self._get(write.read_path, unused)
-            response = await self._get(write.read_path, write.id)
-            mentions = required_mentions(
-                control.about(unused),
-                response.about(write.id),
-                is_asked_by_id=ID in write.read_path,
-            )
-            if mentions is not None:
-                self._mentions = mentions
-                break
-            if time.monotonic() > deadline:
-                return self._unreadable(write, response, control)
-            await asyncio.sleep(_PAUSE_S / 2)
-        return None
-
-    def _unreadable(self, write: Write, response: _Response, control: _Response) -> ReadResult:
-        read = f"GET {write.read_path.replace(ID, write.id)}"
-        problem = f"after {self._job.timeout_s:g} s, {read}: {response.description}"
-        hint = "check --read, and that the write is stored; a slow store needs --read-timeout"
-        if response.about(write.id).has_content and not 0 < control.status < 500:
-            problem = f"the read of an ID that was never written fails ({control.description})"
-            hint = "let the application answer 404 then: an error would prove no loss"
-        elif response.about(write.id).has_content:
-            problem += f", but the response does not show the write's ID {write.id}"
-            hint = f"put {ID} into a value that --read returns; a slow store needs --read-timeout"
-        return ReadResult(mentions=None, problem=problem, hint=hint)
-
-    # -- the state of every write ------------------------------------------------------------------
+        self._finished: set[str] = set()
+        self._has_error: dict[str, bool] = {}
+        """By ID, whether the latest read got an answer that is an error."""
+        self._left_out: Write | None = None
+        """A write whose read has shown others, but not itself."""
+        self._problem = self._unmet = ""
 
     async def check(self) -> ReadResult:
         """Read every write, give the store time for the missing ones, and then decide."""
-        writes, lost = self._job.writes, set(self._job.lost)
+        writes, given_up = self._job.writes, set(self._job.given_up)
+        attempts = required_misses(self._job.replicas)
+        await self._source.prove(writes)
         await self._read(writes)
-        deadline = await self._wait_for([write for write in writes if write.id not in lost])
+        if self._left_out:
+            await self._source.require_whole_list(self._left_out, attempts)
+        deadline = await self._wait_for([write for write in writes if write.id not in given_up])
         late = [write for write in writes if FOUND in self._reads[write.id].partition(MISSED)[2]]
         is_inconsistent = await self._is_any_missed(late)
         while is_inconsistent and time.monotonic() < deadline:  # a replica may only be behind
-            await asyncio.sleep(_PAUSE_S)
+            self._report("some reads find a write that others miss")
+            await asyncio.sleep(controls.PAUSE_S)
             is_inconsistent = await self._is_any_missed(late)
         # Reads from before the store's time was up prove nothing, except that a write was found.
-        self._reads = defaultdict(str, dict.fromkeys(self._found(writes), FOUND))
-        missing = [write for write in self._not_found(writes) if write.id not in lost]
-        is_cheap = len(_by_path(missing)) <= _SAMPLE_SIZE
-        misses = required_misses(self._job.replicas) if is_inconsistent or is_cheap else MISSES_MIN
+        found = [write.id for write in writes if FOUND in self._reads[write.id]]
+        self._reads = defaultdict(str, dict.fromkeys(found, FOUND))
+        missing = [write for write in self.not_found(writes) if write.id not in given_up]
+        is_cheap = len(self._groups(missing)) <= _SAMPLE_SIZE
+        misses = attempts if is_inconsistent or is_cheap else MISSES_MIN
         await self._decide(missing + late if is_inconsistent else missing, misses)
-        states = {write.id: state_of(self._reads[write.id], misses) for write in writes}
-        gone = [write for write in missing if states[write.id] is State.LOST]
-        if gone and not is_inconsistent and await self._is_partial_list(gone[0]):
-            states |= {write.id: State.UNREAD for write in gone}
-        absent: dict[str, State] = {
-            key: state for key, state in states.items() if state != State.PRESENT
-        }
-        has_unread = any(absent.get(write.id) is State.UNREAD for write in missing)
-        return ReadResult(self._mentions, absent, self._problem if has_unread else "")
+        if missing:
+            await self._source.confirm(attempts)
+        return self._result(missing, misses)
 
-    def _found(self, writes: Sequence[Write]) -> list[str]:
-        return [write.id for write in writes if FOUND in self._reads[write.id]]
+    def _result(self, missing: Sequence[Write], misses: int) -> ReadResult:
+        result = ReadResult(is_controlled=True)
+        for write in self._job.writes:
+            state = state_of(self._reads[write.id], misses)
+            if state is State.PRESENT and write.id not in self._finished:
+                state, result.unmet = State.UNFINISHED, self._unmet
+            if state is not State.PRESENT:
+                result.absent[write.id] = state
+        for write in missing:
+            if result.absent.get(write.id) is State.UNREAD:
+                result.problem, result.hint = self._problem, refusals.hint_for(self._problem)
+                if self._has_error.get(write.id):
+                    result.rejected.append(write.id)
+        return result
 
-    def _not_found(self, writes: Sequence[Write]) -> list[Write]:
+    def not_found(self, writes: Sequence[Write]) -> list[Write]:
         return [write for write in writes if FOUND not in self._reads[write.id]]
+
+    def _groups(self, writes: Sequence[Write]) -> list[list[Write]]:
+        """Group the writes that one read covers."""
+        groups: dict[tuple[str, ...], list[Write]] = {}
+        for write in writes:
+            groups.setdefault(self._source.key_of(write), []).append(write)
+        return list(groups.values())
 
     async def _read(self, writes: Sequence[Write]) -> bool:
         """Read each write once. Return False if that was given up, because the reads fail."""
-        groups = list(_by_path(writes).values())
+        groups = self._groups(writes)
         random.shuffle(groups)  # else a round-robin proxy could always choose the same replica
         failures = 0
 
@@ -199,42 +181,72 @@ class _Reader:
             nonlocal failures
             while groups and failures < _FAILURES_MAX:
                 group = groups.pop()
-                if not group[0].read_path:
-                    self._problem = "the write's response lacked the field that --read needs"
-                    continue
-                response = await self._get(group[0].read_path, group[0].id)
-                results = [result_of(response.about(write.id), self._mentions) for write in group]
-                for write, result in zip(group, results, strict=True):
-                    self._reads[write.id] += result
-                failures = failures + 1 if FAILED in results else 0
-                if failures:
-                    self._problem = f"the reads failed ({response.description})"
+                response = await self._source.get(group[0])
+                failures = failures + 1 if response.status in (0, 429) else 0
+                for write in group:
+                    await self._record(write, response)
 
         await asyncio.gather(*(work() for _ in range(_CONNECTIONS)))
         return failures < _FAILURES_MAX
 
+    async def _record(self, write: Write, response: Response) -> None:
+        result = await self._source.judge(write, response)
+        self._reads[write.id] += result
+        self._has_error[write.id] = result == FAILED and response.status not in (0, 401, 429)
+        if result == FAILED:
+            self._problem = f"the reads failed ({self._source.describe(write, response)})"
+        elif result == FOUND and self._is_finished(write, response):
+            self._finished.add(write.id)
+        elif result == MISSED and response.about(write.id).shows_others:
+            self._left_out = write
+
+    def _is_finished(self, write: Write, response: Response) -> bool:
+        if (until := self._job.scenario.until) is None:
+            return True
+        values = {**write.values, "id": write.id}
+        query = until.query._replace(argument=fill(until.query.argument, values))
+        value = query.find(response.exchange)
+        if value is not None and (value == fill(until.value, values)) == until.is_equal:
+            return True
+        shown = "missing" if value is None else f"still {response.exchange.shown(value)!r}"
+        self._unmet = f"`{until.query}` is {shown}"
+        return False
+
     async def _wait_for(self, writes: Sequence[Write]) -> float:
         """Read the missing writes again while that shows anything new. Return when time is up."""
-        deadline, last_progress = 0.0, None
+        seen, progress_at, last_progress = set(self._job.seen), 0.0, None
         while True:
-            pending = self._not_found(writes)
-            progress = len(pending), sum(MISSED in self._reads[write.id] for write in pending)
+            pending = [write for write in writes if write.id not in self._finished]
+            missing = self.not_found(pending)
+            missed = [write for write in missing if MISSED in self._reads[write.id]]
+            progress = len(pending), len(missing), len(missed)
             if progress != last_progress:
-                deadline, last_progress = time.monotonic() + self._job.timeout_s, progress
-            if not pending or time.monotonic() > deadline:
-                return deadline
-            await asyncio.sleep(_PAUSE_S)
+                progress_at, last_progress = time.monotonic(), progress
+            # The fresh write has come through. If stored ones are gone, nothing more will come.
+            has_vanished = any(write.id in seen for write in missed)
+            patience_s = self._job.timeout_s
+            if has_vanished and len(missing) == len(pending):
+                patience_s = min(patience_s, _VANISHED_S)
+            waited_s = time.monotonic() - progress_at
+            if not pending or waited_s > patience_s:
+                return progress_at + self._job.timeout_s
+            if waited_s > _VANISHED_S:
+                count = len(missing) or len(pending)
+                what = "found" if missing else "finished"
+                self._report(f"{count} of {len(self._job.writes)} writes are not {what} yet")
+            await asyncio.sleep(controls.PAUSE_S)
             # Samples from both ends show progress, and leave the store its time to catch up.
             oldest, rest = pending[:_SAMPLE_SIZE], pending[_SAMPLE_SIZE:]
             await self._read(oldest + rest[-_SAMPLE_SIZE:])
-            is_unanswered = progress[1] < len(pending)
-            if is_unanswered or self._found(pending):
-                await self._read(self._not_found(pending))
+            unfinished = [write for write in pending if write.id not in self._finished]
+            has_news = len(unfinished) < len(pending) or self.not_found(missing) != missing
+            if has_news or len(missed) < len(missing):
+                await self._read(unfinished)
 
     async def _is_any_missed(self, found: Sequence[Write]) -> bool:
         """Return whether reads miss some of the writes that were found before."""
         sample = found[-_SAMPLE_SIZE:]
-        for _ in range(_SAMPLE_READS if len(_by_path(sample)) > 2 else 4 * _SAMPLE_READS):
+        for _ in range(_SAMPLE_READS if len(self._groups(sample)) > 2 else 4 * _SAMPLE_READS):
             await self._read(sample)
             if any(self._reads[write.id].endswith(MISSED) for write in sample):
                 return True
@@ -250,50 +262,21 @@ class _Reader:
             if not (writes and await self._read(writes)):
                 return
 
-    async def _is_partial_list(self, missing: Write) -> bool:
-        """Return whether a read that lists many writes may just be leaving some of them out.
 
-        A list of the first or the newest N is full if one more write does not lengthen it.
-        """
-        if self._job.read.path != missing.read_path or ID in missing.read_path:
-            return False
-        self._problem = (
-            f"GET {missing.read_path} does not grow with each write, so it may show only some of "
-            f"them; let --read ask for one write, with {ID}"
-        )
-        before, identifier = await self._get(missing.read_path, ""), next(self._unused_ids)
-        if not is_acknowledgement((await self._send(self._job.write, identifier)).status):
-            self._problem = (
-                f"a write failed that was to show whether {missing.read_path} is complete"
-            )
-            return True
-        deadline = time.monotonic() + self._job.timeout_s
-        while time.monotonic() < deadline:
-            after = await self._get(missing.read_path, "")
-            if identifier in after.ids:
-                return not (before.status and before.ids.keys() <= after.ids.keys())
-            await asyncio.sleep(_PAUSE_S)
-        return True
-
-
-def _by_path(writes: Sequence[Write]) -> dict[str, list[Write]]:
-    """Group the writes that one read covers."""
-    groups: dict[str, list[Write]] = {}
-    for write in writes:
-        groups.setdefault(write.read_path.replace(ID, write.id), []).append(write)
-    return groups
+def _print(message: object) -> None:
+    print(json.dumps(message), flush=True)
 
 
 async def _main(fields: JsonDict, stdin: asyncio.StreamReader) -> None:
     fields["target"] = Target(**fields["target"])
+    fields["scenario"] = Scenario.from_json(fields["scenario"])
+    fields["session"] = fields["session"] and SessionState.from_json(fields["session"])
     fields["writes"] = [Write(*write) for write in fields["writes"]]
-    for name in ("write", "read"):
-        fields[name] = Request.from_json(fields[name])
-    reading = asyncio.create_task(read_back(ReadJob(**fields)))
+    reading = asyncio.create_task(read_back(ReadJob(**fields), _print))
     orphaned = asyncio.create_task(stdin.read())
     await asyncio.wait([reading, orphaned], return_when=asyncio.FIRST_COMPLETED)
     if reading.done():
-        print(json.dumps(vars(reading.result())), flush=True)
+        _print(asdict(reading.result()))
 
 
 if __name__ == "__main__":

@@ -36,6 +36,8 @@ class Loss(NamedTuple):
     """For a late request, the name of the stopping replica to which it was sent directly."""
     status: int = 0
     """At the stage "status", the response's status."""
+    is_reused: bool = False
+    """Whether it went over a connection that an earlier request had opened."""
 
     @property
     def is_timeout(self) -> bool:

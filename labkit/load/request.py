@@ -1,4 +1,4 @@
-"""The requests of a load run: one that is sent at a steady rate, and one that reads a write back.
+"""One request of a load run, with its placeholders.
 
 `{{id}}` stands for a value that no other request has, in this run or an earlier one. So if a
 response contains that value, the application has stored this very write.
@@ -9,11 +9,11 @@ from __future__ import annotations
 import json
 import re
 import secrets
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from itertools import count
 from typing import Any
-from urllib.parse import quote
+from urllib.parse import quote, urljoin, urlsplit
 
 from labkit.base.errors import InvalidParameter
 
@@ -21,8 +21,7 @@ ID = "{{id}}"
 ID_LENGTH = 18
 """Every ID is this long, so none contains another. Redis compresses only longer strings."""
 BODY_MAX = 1 << 20
-_PLACEHOLDER = re.compile(r"\{\{\s*([\w.-]+)\s*\}\}")
-_RESPONSE_FIELD = re.compile(r"\{\{response\.([\w.-]+)\}\}")
+PLACEHOLDER = re.compile(r"\{\{\s*([\w.-]+)\s*\}\}")
 _TOKEN = re.compile(r"[\w!#$%&'*+.^`|~-]+", re.ASCII)
 _OWN_HEADERS = ("connection", "content-length", "transfer-encoding")
 PUBLIC_HEADERS = ("accept", "accept-encoding", "accept-language", "content-type", "host")
@@ -38,11 +37,21 @@ class Request:
     path: str = "/"
     headers: tuple[tuple[str, str], ...] = ()
     body: str | None = None
+    omitted: tuple[str, ...] = ()
+    """The headers, in lowercase, that are not to get their default values."""
+    secrets: tuple[str, ...] = ()
+    """Values of the session, which `conceal` masks like those of the headers."""
 
     @classmethod
     def from_json(cls, fields: dict[str, Any]) -> Request:
         """Return the request of which `asdict` made `fields`."""
-        return cls(**{**fields, "headers": tuple(map(tuple, fields["headers"]))})
+        headers = tuple(map(tuple, fields["headers"]))
+        omitted = tuple(fields["omitted"])
+        return cls(fields["method"], fields["path"], headers, fields["body"], omitted)
+
+    def __str__(self) -> str:
+        """Return the method and the path. A query may hold a secret."""
+        return f"{self.method} {self.path.partition('?')[0]}"
 
     @property
     def changes_data(self) -> bool:
@@ -52,17 +61,81 @@ class Request:
     @property
     def has_id(self) -> bool:
         """Whether each request gets a value of its own."""
-        return any(
-            ID in text for text in (self.path, self.body or "", *dict(self.headers).values())
+        return any(ID in text for text in self.texts)
+
+    @property
+    def needs_values(self) -> bool:
+        """Whether it has other placeholders than that of the ID."""
+        return any(text.count("{{") > text.count(ID) for text in self.texts)
+
+    @property
+    def texts(self) -> list[str]:
+        """The parts that can have placeholders."""
+        return [self.path, self.body or "", *(value for _, value in self.headers)]
+
+    def header(self, name: str) -> str:
+        """Return the value of a header, given in lowercase, or ""."""
+        return next((value for key, value in self.headers if key.lower() == name), "")
+
+    def filled(self, values: Mapping[str, str], in_headers: Mapping[str, str]) -> Request:
+        """Return the request with values for its placeholders, each escaped for its place."""
+        content_type = self.header("content-type")
+        escape: Callable[[str], str] = str
+        if "json" in content_type:
+            escape = _in_json
+        elif "urlencoded" in content_type:
+            escape = _in_url
+        return replace(
+            self,
+            path=filled_path(self.path, values),
+            headers=tuple((name, fill(value, in_headers)) for name, value in self.headers),
+            body=self.body and fill(self.body, values, escape),
         )
 
     def conceal(self, text: str) -> str:
-        """Mask the values of the headers in a text that the server has sent."""
+        """Mask the secrets, and the values of the headers, in a text that the server has sent."""
+        parts = [form(value) for value in self.secrets for form in (str, _in_url, _in_json)]
         for name, value in self.headers:
             if name.lower() not in PUBLIC_HEADERS:
-                for part in re.split(r"[\s;=:]+", value):
-                    text = text.replace(part, "***") if len(part) >= _SECRET_MIN else text
+                parts += re.split(r"[\s;=:]+", value)
+        for part in parts:
+            text = text.replace(part, "***") if len(part) >= _SECRET_MIN else text
         return text
+
+
+def placeholders(texts: Iterable[str]) -> set[str]:
+    """Return the names of the placeholders in some texts."""
+    return {name for text in texts for name in PLACEHOLDER.findall(text)}
+
+
+def fill(text: str, values: Mapping[str, str], escape: Callable[[str], str] = str) -> str:
+    """Replace the placeholders that have a value."""
+    return PLACEHOLDER.sub(lambda m: escape(values[m[1]]) if m[1] in values else m[0], text)
+
+
+def filled_path(path: str, values: Mapping[str, str]) -> str:
+    """Fill a path. It may begin with a captured URL, whose host is ignored."""
+    start = PLACEHOLDER.match(path)
+    if start is None or start[1] not in values:
+        return fill(path, values, _in_url)
+    return path_of(values[start[1]]) + fill(path[start.end() :], values, _in_url)
+
+
+def path_of(url: str, base: str = "/") -> str:
+    """Return the path and the query of a URL, which may be relative to the path `base`."""
+    try:
+        parts = urlsplit(urljoin(f"http://host{base}", url))
+    except ValueError:
+        return base
+    return f"/{parts.path.removeprefix('/')}" + (f"?{parts.query}" if parts.query else "")
+
+
+def _in_url(value: str) -> str:
+    return quote(value, safe="", errors="surrogateescape")
+
+
+def _in_json(value: str) -> str:
+    return json.dumps(value)[1:-1]
 
 
 def is_acknowledgement(status: int) -> bool:
@@ -75,9 +148,9 @@ def new_id_prefix() -> str:
     return f"w{secrets.token_hex(4)}"
 
 
-def ids(prefix: str, series: int) -> Iterator[str]:
+def ids(prefix: str, series: int, first: int = 0) -> Iterator[str]:
     """Yield IDs in ascending order. Each process of a run needs a `series` of its own."""
-    return (f"{prefix}{series:02x}{number:07}" for number in count())
+    return (f"{prefix}{series:02x}{number:07}" for number in count(first))
 
 
 def id_pattern(prefix: str) -> re.Pattern[bytes]:
@@ -86,70 +159,33 @@ def id_pattern(prefix: str) -> re.Pattern[bytes]:
 
 
 def parse_request(
-    path: str, method: str = "", header_lines: Sequence[str] = (), body: str | None = None
+    path: str, method: str = "", lines: Sequence[str] = (), body: str | None = None
 ) -> Request:
     """Return the request that curl sends for `-X`, `-H` and `-d`. Raises InvalidParameter."""
-    _check_path("--path", path)
     method = method or ("GET" if body is None else "POST")
     if not _TOKEN.fullmatch(method) or method != method.upper() or method == "CONNECT":
         raise InvalidParameter(f"-X: cannot send the method {method!r}", hint="-X POST")
     if body is not None and len(body) > BODY_MAX:
         raise InvalidParameter("-d: the body is larger than 1 MiB", hint="send a smaller one")
-    parsed = [_parse_header(line) for line in header_lines]
+    parsed = [_parse_header(line) for line in lines]
     headers = [(name, value) for name, value in parsed if value is not None]
     if body is not None and all(name.lower() != "content-type" for name, _ in parsed):
         headers.append(("Content-Type", "application/x-www-form-urlencoded"))
-    _check_placeholders([path, body or "", *(value for _, value in headers)], f"write {ID}")
-    return Request(method, path, tuple(headers), body)
+    omitted = tuple(name.lower() for name, value in parsed if value is None)
+    return Request(method, path, tuple(headers), body, omitted)
 
 
-def parse_read(path: str, write: Request) -> Request:
-    """Return the GET that reads `write` back, with its credentials. Raises InvalidParameter."""
-    _check_path("--read", path)
-    hint = f"write {ID}, or {{{{response.FIELD}}}} for a field of the write's JSON response"
-    _check_placeholders([_RESPONSE_FIELD.sub("", path)], hint)
-    if not write.has_id:
-        raise InvalidParameter(
-            f"--read cannot tell the writes apart: neither --path nor -d contains {ID}",
-            hint=f"put it into a value that the application stores, as in -d 'item={ID}'",
-        )
-    headers = [
-        (name, value)
-        for name, value in write.headers
-        if name.lower() not in ("content-type", "accept-encoding") and ID not in value
-    ]
-    return Request("GET", path, tuple(headers))
-
-
-def with_response_fields(path: str, response: bytes) -> str:
-    """Fill in each `{{response.FIELD}}` of a read's path. Return "" if the JSON lacks one."""
-
-    def field(match: re.Match[str]) -> str:
-        value = json.loads(response)
-        for key in match[1].split("."):
-            value = value[int(key) if isinstance(value, list) else key]
-        if not isinstance(value, str | int):
-            raise TypeError
-        return quote(str(value), safe="")
-
-    try:
-        return _RESPONSE_FIELD.sub(field, path)
-    except (ValueError, LookupError, TypeError, RecursionError):
-        return ""
-
-
-def _check_path(flag: str, path: str) -> None:
+def check_path(subject: str, path: str) -> None:
+    """Raise InvalidParameter unless a request can have this path. `subject` names it."""
     if not path.startswith("/") or not path.isprintable():
-        raise InvalidParameter(f"{flag} must begin with /", hint=f"{flag} /orders")
-    if " " in _PLACEHOLDER.sub("", path):
-        raise InvalidParameter(f"{flag} must not contain spaces: write %20")
+        raise InvalidParameter(f"{subject} must begin with /", hint=f"{subject} /orders")
+    if " " in PLACEHOLDER.sub("", path):
+        raise InvalidParameter(f"{subject} must not contain spaces: write %20")
 
 
-def _check_placeholders(texts: Iterable[str], hint: str) -> None:
-    for text in texts:
-        for match in _PLACEHOLDER.finditer(text):
-            if match[0] != ID:
-                raise InvalidParameter(f"there is no placeholder {match[0]} here", hint=hint)
+def header_lines(text: str) -> list[str]:
+    """Return the headers in a file's text."""
+    return [line.strip() for line in text.splitlines() if line.strip()]
 
 
 def _parse_header(line: str) -> tuple[str, str | None]:

@@ -8,9 +8,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping
 
-from labkit.load.record import LoadRecord
+from labkit.load import refusals
+from labkit.load.record import LoadRecord, Loss
 from labkit.load.request import Request
 from labkit.load.results import Untested
+from labkit.load.session import SETUP
 
 
 def _counted(counts: Mapping[str, int]) -> str:
@@ -18,12 +20,58 @@ def _counted(counts: Mapping[str, int]) -> str:
     return ", ".join(f"{count} × {name}" for name, count in Counter(counts).most_common())
 
 
+def _successes(statuses: Mapping[str, int], record: LoadRecord) -> int:
+    refused = sum(0 < loss.status < 400 for loss in record.losses)
+    return sum(count for status, count in statuses.items() if int(status) < 400) - refused
+
+
+def _named_failure(loss: Loss) -> Untested | None:
+    """Return a failure whose reason says more than its status does."""
+    is_setup, hint = loss.reason.startswith(SETUP), refusals.hint_for(loss.reason)
+    if is_setup and loss.status and loss.status != 429:
+        hint = "send that request with curl, and compare it with `setup` in labkit.toml"
+    elif 0 < loss.status < 300:
+        hint = hint or "send one write with curl, and look at its response"
+    if not hint:
+        return None
+    may_be_starting = loss.status >= 500 or (refusals.ERROR in loss.reason and not is_setup)
+    reason = f"no request has succeeded ({loss.reason})"
+    return Untested(reason=reason, hint=hint, may_be_starting=may_be_starting)
+
+
+def why_mostly_failed(
+    statuses: Mapping[str, int], record: LoadRecord, *, is_disturbed: bool
+) -> Untested | None:
+    """Return what most requests got, if that was no success.
+
+    A disturbance has a verdict on the requests that it makes fail, so only refusals count then.
+    """
+    failures = Counter({f"status {key}": n for key, n in statuses.items() if int(key) >= 400})
+    for loss in record.losses:
+        if loss.status >= 400:
+            failures[f"status {loss.status}"] -= 1
+        is_refusal = 400 <= loss.status < 500
+        failures[loss.reason] += is_refusal or not is_disturbed
+    successes, failures = _successes(statuses, record), +failures
+    if failures.total() <= successes:
+        return None
+    [(commonest, _)] = failures.most_common(1)
+    total = failures.total() + successes
+    return Untested(
+        reason=f"{failures.total()} of {total} requests failed or were refused ({commonest})",
+        hint=refusals.hint_for(commonest) or "find the cause, and run it again",
+        may_be_starting=False,
+    )
+
+
 def why_untested(
     statuses: Mapping[str, int], record: LoadRecord, request: Request
 ) -> Untested | None:
-    """Return what is wrong if requests have ended, and none with a status below 400."""
-    if any(int(status) < 400 for status in statuses) or not (statuses or record.losses):
+    """Return what is wrong if requests have ended, and none has succeeded."""
+    if _successes(statuses, record) or not (statuses or record.losses):
         return None
+    if record.losses and (named := _named_failure(record.losses[-1])):
+        return named
     if statuses:
         reason = f"every response has an error status ({_counted(statuses)})"
         if any(int(status) >= 500 for status in statuses):

@@ -46,6 +46,9 @@ class WriteLoss(ExplainedCause):
     event_at: float | None
     ids: list[str]
     example: str
+    written_in: str
+    """The phase of a release in which they were sent, or ""."""
+    read_in: str
 
 
 class Obstacle(TypedDict):
@@ -70,6 +73,8 @@ class WriteCounts(TypedDict):
 
     lost: int
     inconsistent: int
+    unfinished: int
+    incompatible: int
     unread: int
     verdict: RunVerdict
 
@@ -100,10 +105,15 @@ class WriteTotals(WriteCounts):
 
 
 class WriteSummary(WriteTotals):
-    """The totals with the path that reads a write, and why not even one could be read."""
+    """The totals with the path that reads a write, and why no read-back can succeed."""
 
     read: str
+    hint: str
+    """What to try about the `problem`."""
     unreadable: Obstacle | None
+    new_logins: int
+    """How often the setup was repeated, because the application had refused the login."""
+    not_tested: list[str]
 
 
 # -- a run -----------------------------------------------------------------------------------------
@@ -181,6 +191,8 @@ class WriteBucket(TypedDict):
     present: NotRequired[int]
     lost: NotRequired[int]
     inconsistent: NotRequired[int]
+    unfinished: NotRequired[int]
+    incompatible: NotRequired[int]
     unread: NotRequired[int]
     unknown: NotRequired[int]
 
@@ -233,5 +245,7 @@ class LoadProgress(TypedDict):
     """By workload, the fields of each current `Replica`."""
     id_prefix: str
     is_reading: bool
+    waiting_for: str
+    """What the read-back is waiting for, or ""."""
     is_waiting: bool
     untested: Untested | None

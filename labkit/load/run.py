@@ -20,7 +20,7 @@ from labkit.load.pressure import watch_pressure
 from labkit.load.reader import ReadJob
 from labkit.load.record import LoadRecord, Replica
 from labkit.load.request import new_id_prefix
-from labkit.load.responses import why_untested
+from labkit.load.responses import why_mostly_failed, why_untested
 from labkit.load.results import (
     DisturbanceResult,
     DuringCommand,
@@ -86,7 +86,11 @@ class Load:
         self._writes: WriteChecker | None = None
         if options.read:
             read_job = ReadJob(
-                target, options.request, options.read, job.id_prefix, options.read_timeout_s
+                target=target,
+                scenario=options.scenario,
+                id_prefix=job.id_prefix,
+                timeout_s=options.read_timeout_s,
+                rate=job.rate,
             )
             self._writes = WriteChecker(record, self._tally.writes, read_job, self._traffic)
         self._expired_at = 0.0
@@ -213,6 +217,7 @@ class Load:
             },
             id_prefix=self._traffic.job.id_prefix,
             is_reading=self._writes is not None and self._writes.is_reading,
+            waiting_for=self._writes.waiting_for if self._writes else "",
             is_waiting=not (tally.statuses or record.losses),
             untested=why_untested(tally.statuses, record, self._traffic.job.request),
         )
@@ -253,7 +258,8 @@ class Load:
             host=job.target.name,
             route=self._route,
             statuses=dict(tally.statuses.most_common()),
-            untested=why_untested(tally.statuses, record, job.request),
+            untested=why_untested(tally.statuses, record, job.request)
+            or why_mostly_failed(tally.statuses, record, is_disturbed=self._expects_failures()),
             rate=job.requested_rate,
             actual_rate=job.rate,
             started_at=self.started_at,
@@ -285,6 +291,11 @@ class Load:
             summary["verdict"] = overall_verdict(results, planned, summary.get("writes"))
             summary["left_alone"] = [name for name in record.workloads if name not in disturbed]
         return summary
+
+    def _expects_failures(self) -> bool:
+        """Return whether the run was to count the failures of a change, which is over now."""
+        actions = self._actions
+        return bool(actions.planned or (actions.acted_at and not self._unsettled_at_stop))
 
     def _disturbance_results(self) -> list[DisturbanceResult]:
         results = list(self._actions.results)
@@ -330,8 +341,8 @@ def _send_job(
 ) -> SendJob:
     return SendJob(
         target=target,
-        request=options.request,
-        read_path=options.read.path if options.read else "",
+        scenario=options.scenario,
+        keeps_connections=options.keeps_connections,
         ids=(new_id_prefix(), 0),
         rate=min(options.rate, _OWN_KERNEL_RATE_MAX) if is_user_mode_linux() else options.rate,
         requested_rate=options.rate,

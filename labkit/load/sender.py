@@ -1,9 +1,9 @@
-"""An HTTP load generator: a steady rate of requests, each on a new connection.
+"""An HTTP load generator: it plays a scenario at a steady rate.
 
 It runs as a separate process (`python -m labkit.load.sender`) so that it does not slow the
 daemon. It prints one JSON line of results per quarter of a second, and exits when its time is up
-or stdin closes. After a `SendJob`, each line on stdin is "pause", "resume", or a `LateRequests` as
-a JSON array.
+or stdin closes. After a `SendJob`, each line on stdin is "pause", "resume", a `LateRequests` as
+a JSON array, or an object with a new `target` or `session`.
 """
 
 from __future__ import annotations
@@ -15,16 +15,19 @@ import json
 import time
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from typing import NamedTuple
 
 from labkit.base.types import JsonDict
 from labkit.load.backends import BackendTracker
-from labkit.load.exchange import Exchange, Target, open_socket
+from labkit.load.connections import Connections
+from labkit.load.exchange import Target
 from labkit.load.process import run_as_child
 from labkit.load.record import Interval, Loss
-from labkit.load.request import Request, ids, is_acknowledgement, with_response_fields
-from labkit.load.writes import Write
+from labkit.load.request import Request, ids
+from labkit.load.scenario import Scenario
+from labkit.load.session import Session, SessionState
+from labkit.load.writes import Write, write_of
 
 BUCKET_S = 0.25
 STALL_S = 0.5
@@ -35,7 +38,8 @@ _SAMPLE_SIZE = 50
 _IN_FLIGHT_MAX = 400
 _LOCAL_ERRORS = (errno.EMFILE, errno.ENFILE, errno.EADDRNOTAVAIL, errno.ENOBUFS)
 """This machine has run out of something, so the request says nothing about the service."""
-_BODY_MAX, _WRITE_BODY_MAX = 1 << 10, 1 << 20
+_KEPT_EVERY = 4
+"""With `keeps_connections`, one request in so many reuses a connection."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -43,9 +47,10 @@ class SendJob:
     """What to send, how fast, and for how long."""
 
     target: Target
-    request: Request
-    read_path: str
-    """The path that reads a request's write back, or "" if writes are not recorded."""
+    scenario: Scenario
+    session: SessionState | None = None
+    """The login of an earlier sender, if there was one."""
+    keeps_connections: bool = False
     ids: tuple[str, int]
     """The prefix of the run's IDs, and this sender's series."""
     rate: float
@@ -57,6 +62,10 @@ class SendJob:
     @property
     def id_prefix(self) -> str:
         return self.ids[0]
+
+    @property
+    def request(self) -> Request:
+        return self.scenario.write.request
 
 
 class LateRequests(NamedTuple):
@@ -91,6 +100,8 @@ class Bucket:
     writes: list[Write] = field(default_factory=list)
     unknown_writes: list[float] = field(default_factory=list)
     is_last_before_pause: bool = False
+    session: JsonDict | None = None
+    """The `SessionState`, if it has changed since the last bucket."""
 
     def to_line(self) -> str:
         """Return the bucket as one line of JSON, with rounded times and the commonest answers."""
@@ -115,69 +126,54 @@ class Bucket:
 
 
 class Requester:
-    """A sender of single requests. With `read_path`, it records each as a write."""
+    """A sender of a scenario's steady request. If that has a read, it records each as a write."""
 
-    def __init__(self, request: Request, identifiers: Iterator[str], read_path: str = "") -> None:
-        self._request, self._read_path = request, read_path
-        self._identifiers = identifiers if request.has_id else None
-        self._is_write = request.changes_data or bool(read_path)
-        self._body_max = _WRITE_BODY_MAX if read_path else _BODY_MAX
+    def __init__(self, session: Session, identifiers: Iterator[str]) -> None:
+        self._session, self._scenario = session, session.scenario
+        self._identifiers = identifiers if self._scenario.write.request.has_id else None
 
     async def count(
-        self,
-        target: Target,
-        bucket: Bucket,
-        tracker: BackendTracker | None = None,
-        late_for: str = "",
+        self, target: Target, bucket: Bucket, connections: Connections, late_for: str = ""
     ) -> None:
         """Send one request and record its result in `bucket`."""
         sent_at, started = time.time(), time.perf_counter()
         identifier = next(self._identifiers) if self._identifiers else ""
-        exchange = Exchange(target, self._request, identifier, self._body_max)
-        failure, address, port = None, "", 0
-        try:
-            with open_socket(target) as sock:
-                try:
-                    async with asyncio.timeout(target.timeout_s):
-                        await exchange.run(sock)
-                finally:
-                    port = sock.getsockname()[1]
-        except (OSError, EOFError) as error:
-            failure = error
-        if tracker:
-            address = tracker.pop(port, is_unanswered=not exchange.is_connected)
+        sent = await self._session.write(target, connections, identifier)
+        exchange = sent.exchange
+        failure, address = exchange.failure, exchange.address
         if isinstance(failure, OSError) and failure.errno in _LOCAL_ERRORS:
             bucket.stalls.append((sent_at, sent_at + 2 * STALL_S))
             return
-        if failure is None or exchange.status >= 500:
+        stage, reason = exchange.describe() if failure else ("status", "")
+        if stage == "status":
             bucket.statuses[str(exchange.status)] += 1
-        if failure and self._read_path and exchange.is_connected:
+        if sent.may_be_stored and self._scenario.read:
             bucket.unknown_writes.append(sent_at)
-        if failure is None and self._is_write and not is_acknowledgement(exchange.status):
-            failure = exchange.rejection()
         if failure:
-            stage, reason = exchange.describe(failure)
             status = exchange.status if stage == "status" else 0
             bucket.failures[reason] += 1
             loss = Loss(sent_at, time.time(), stage, reason, address, late_for, status)
-            bucket.losses.append(loss)
+            bucket.losses.append(loss._replace(is_reused=exchange.is_reused))
             return
         bucket.answered += 1
         bucket.answers[exchange.first_line()] += 1
         bucket.ms.append((time.perf_counter() - started) * 1000)
         if address:
             bucket.backends.setdefault(address, sent_at)
-        if self._read_path:
-            path = with_response_fields(self._read_path, exchange.body)
-            bucket.writes.append(Write(identifier, sent_at, path))
+        if self._scenario.read:
+            bucket.writes.append(write_of(self._scenario, identifier, sent_at, sent.values))
 
 
 class _LoadGenerator:
     """A sender of requests at a steady rate, which drops if the machine cannot keep up."""
 
     def __init__(self, job: SendJob, tracker: BackendTracker | None) -> None:
-        self._target, self._tracker = job.target, tracker
-        self._requester = Requester(job.request, ids(*job.ids), job.read_path)
+        self._target = job.target
+        self.session = Session(job.scenario, job.session)
+        self._reported_session = job.session
+        self._requester = Requester(self.session, ids(*job.ids))
+        self._new = Connections(tracker)
+        self._kept = Connections(tracker, keeps_open=job.keeps_connections)
         self._slowdown = job.requested_rate / job.rate
         self._period_s = 1 / job.rate
         self._in_flight: set[asyncio.Task[None]] = set()
@@ -187,6 +183,7 @@ class _LoadGenerator:
     async def run(self, seconds: float) -> None:
         """Send requests for so long, not counting pauses."""
         loop = asyncio.get_running_loop()
+        await self.session.start(self._target)
         self._print(Bucket(time.time()))  # the sign that requests have begun
         next_at = loop.time()
         end_at, has_ended = next_at + seconds, False
@@ -201,7 +198,7 @@ class _LoadGenerator:
             if not has_ended:
                 turns_in_time = turns
             turn_at = time.time()
-            self._start_request(self._target, self._tracker)
+            self._start_request(self._target, self._new if turns % _KEPT_EVERY else self._kept)
             next_at = max(next_at + self._period_s, loop.time() - BUCKET_S)
             self._print_buckets()
             await asyncio.sleep(max(0.0, next_at - loop.time()))
@@ -222,12 +219,18 @@ class _LoadGenerator:
     async def _finish_requests(self) -> None:
         while self._in_flight:
             await asyncio.wait(self._in_flight)
+        self._kept.close_idle()
         self._print_buckets(flush_all=True)
+
+    def retarget(self, target: Target) -> None:
+        if (target.host, target.port) != (self._target.host, self._target.port):
+            self._kept.close_idle()
+        self._target = target
 
     def send_late(self, order: LateRequests) -> None:
         if time.time() < order.until and not self.is_paused:
             target = replace(self._target, host=order.host, port=order.port)
-            self._start_request(target, None, order.replica)
+            self._start_request(target, Connections(), order.replica)
             asyncio.get_running_loop().call_later(_LATE_PERIOD_S, self.send_late, order)
 
     def _current_bucket(self) -> tuple[Bucket, list[asyncio.Task[None]]]:
@@ -236,12 +239,10 @@ class _LoadGenerator:
             self._buckets[index] = Bucket(index * BUCKET_S), []
         return self._buckets[index]
 
-    def _start_request(
-        self, target: Target, tracker: BackendTracker | None, late_for: str = ""
-    ) -> None:
+    def _start_request(self, target: Target, connections: Connections, late_for: str = "") -> None:
         if len(self._in_flight) < _IN_FLIGHT_MAX:
             bucket, tasks = self._current_bucket()
-            task = asyncio.create_task(self._requester.count(target, bucket, tracker, late_for))
+            task = asyncio.create_task(self._requester.count(target, bucket, connections, late_for))
             tasks.append(task)
             self._in_flight.add(task)
             task.add_done_callback(self._in_flight.discard)
@@ -257,22 +258,31 @@ class _LoadGenerator:
             self._print(bucket)
 
     def _print(self, bucket: Bucket) -> None:
+        if self.session.state is not self._reported_session:
+            self._reported_session = self.session.state
+            bucket.session = asdict(self.session.state)
         print(bucket.to_line(), flush=True)
 
 
 async def _read_orders(generator: _LoadGenerator, stdin: asyncio.StreamReader) -> None:
     async for line in stdin:
         order = json.loads(line)
-        if isinstance(order, list):
-            generator.send_late(LateRequests(*order))
-        else:
-            generator.is_paused = order == "pause"
+        match order:
+            case list():
+                generator.send_late(LateRequests(*order))
+            case {"session": state}:
+                generator.session.state = SessionState.from_json(state)
+            case {"target": target}:
+                generator.retarget(Target(**target))
+            case _:
+                generator.is_paused = order == "pause"
     generator.is_stopped = True
 
 
 async def _main(fields: JsonDict, stdin: asyncio.StreamReader) -> None:
     fields["target"] = Target(**fields["target"])
-    fields["request"] = Request.from_json(fields["request"])
+    fields["scenario"] = Scenario.from_json(fields["scenario"])
+    fields["session"] = fields["session"] and SessionState.from_json(fields["session"])
     job, tracker = SendJob(**fields), None
     if job.tracks_backends:
         with contextlib.suppress(OSError):  # causes are then judged by timing

@@ -6,8 +6,10 @@ import asyncio
 import time
 from dataclasses import asdict, replace
 
+from labkit.load.exchange import Target
 from labkit.load.process import Child, child
 from labkit.load.sender import Bucket, LateRequests, SendJob
+from labkit.load.session import SessionState
 from labkit.load.subject import LabNodes
 from labkit.load.tally import Tally
 
@@ -56,13 +58,26 @@ class Traffic:
         if self._sender:
             self._sender.send("resume")
 
+    def use_session(self, state: SessionState) -> None:
+        """Go on with the login that a read-back has left."""
+        self.job = replace(self.job, session=state)
+        if self._sender:
+            self._sender.send({"session": asdict(state)})
+
+    def retarget(self, target: Target) -> None:
+        """Use another address or timeout from now on, also for the read-backs."""
+        self.job = replace(self.job, target=target)
+        if self._sender:
+            self._sender.send({"target": asdict(target)})
+
     def send_late(self, order: LateRequests) -> None:
         if self._sender:
             self._sender.send(order)
 
     async def _send(self, namespace: int | None, seconds: float) -> bool:
         """Run a sender to its end. Return False if its node failed first."""
-        job = replace(self.job, seconds=seconds, ids=(self.job.id_prefix, len(self.origins)))
+        series = len(self.origins) + 1  # 0 is that of the controls
+        job = replace(self.job, seconds=seconds, ids=(self.job.id_prefix, series))
         async with child("labkit.load.sender", asdict(job), namespace) as sender:
             self._sender = sender
             reading = asyncio.create_task(self._read_buckets(sender.stdout))
@@ -88,6 +103,9 @@ class Traffic:
     async def _read_buckets(self, stream: asyncio.StreamReader) -> None:
         while line := await stream.readline():
             bucket = Bucket.from_line(line)
+            if bucket.session:
+                self.job = replace(self.job, session=SessionState.from_json(bucket.session))
+                bucket.session = None
             self._tally.add(bucket)
             if bucket.is_last_before_pause:
                 self._is_paused.set()

@@ -28,6 +28,8 @@ class WriteKind(StrEnum):
     DISCARDED = "discarded"
     SEPARATE_DATA = "separate-data"
     NEVER_STORED = "never-stored"
+    UNFINISHED = "unfinished"
+    OTHER_VERSION = "other-version"
     UNKNOWN = "unknown"
 
 
@@ -37,21 +39,31 @@ class WriteCause(NamedTuple):
     kind: WriteKind
     workload: str = ""
     detail: str = ""
-    """The file that held the writes, or for `unknown` the reason."""
+    """The file that held the writes, what an unfinished one shows, or why it is `unknown`."""
     ending: Ending | None = None
 
 
 def attribute_writes(record: LoadRecord, outcomes: Sequence[Outcome]) -> dict[str, WriteCause]:
-    """Return the cause of each lost or inconsistent write, by its ID."""
+    """Return the cause of each write that has failed, by its ID."""
     endings = [ending for item in record.workloads.values() for ending in endings_of(item)]
     causes: dict[str, WriteCause] = {}
     groups: dict[tuple[Ending, ...], list[Outcome]] = {}
+    breaking_phases = _phases_without_old_writes(record, outcomes, endings)
     for outcome in outcomes:
+        identifier, read_back = outcome.write.id, outcome.read_back
+        if read_back is None or outcome.state is State.UNREAD:
+            continue
+        is_hidden = read_back.phase in breaking_phases and outcome.phase != read_back.phase
         if outcome.state is State.INCONSISTENT:
-            causes[outcome.write.id] = _of_inconsistency(record)
-        elif outcome.state is State.LOST:
-            groups.setdefault(_suspects(outcome, endings), []).append(outcome)
-    is_inconsistent, loses_anyway = bool(causes), () in groups
+            causes[identifier] = _of_inconsistency(record)
+        elif outcome.state is State.UNFINISHED:
+            causes[identifier] = WriteCause(WriteKind.UNFINISHED, detail=read_back.unmet)
+        elif outcome.state is State.INCOMPATIBLE or is_hidden:
+            causes[identifier] = WriteCause(WriteKind.OTHER_VERSION)
+        else:
+            groups.setdefault(_suspects(record, outcome, endings), []).append(outcome)
+    is_inconsistent = any(outcome.state is State.INCONSISTENT for outcome in outcomes)
+    loses_anyway = () in groups
     for outcome in groups.pop((), ()):
         reason = "they had been read, and no replica has stopped since"
         cause = WriteCause(WriteKind.UNKNOWN, detail=reason)
@@ -67,14 +79,42 @@ def attribute_writes(record: LoadRecord, outcomes: Sequence[Outcome]) -> dict[st
     return causes
 
 
-def _suspects(outcome: Outcome, endings: Sequence[Ending]) -> tuple[Ending, ...]:
+def _phases_without_old_writes(
+    record: LoadRecord, outcomes: Sequence[Outcome], endings: Sequence[Ending]
+) -> set[str]:
+    """Return the phases in which stored writes of another vanished, while the store kept all."""
+    stores = {name for name, item in record.workloads.items() if item.data_files or item.is_store}
+    phases = set()
+    for outcome in outcomes:
+        read_back = outcome.read_back
+        has_vanished = stores and outcome.state is State.LOST and outcome.seen_at
+        if has_vanished and read_back and read_back.phase != outcome.phase:
+            is_store_at_fault = any(
+                lost_file(record.workloads[ending.workload], ending)
+                or (ending.workload in stores and ending.is_abrupt)
+                for ending in _suspects(record, outcome, endings)
+            )
+            phases |= set() if is_store_at_fault else {read_back.phase}
+    return phases
+
+
+def _suspects(
+    record: LoadRecord, outcome: Outcome, endings: Sequence[Ending]
+) -> tuple[Ending, ...]:
     """Return each workload's first ending after a write was last known to exist."""
     assert outcome.read_back is not None
-    since = max(outcome.write.sent_at - SLACK_S, outcome.seen_at)
+    since = outcome.write.sent_at - SLACK_S
+    later = [ending for ending in endings if since <= ending.at <= outcome.read_back.ended_at]
+    if outcome.read_back.is_after_replacement:
+        # The earlier reads may have come from a cache, long after the store had lost the write.
+        at_files = [item for item in later if record.workloads[item.workload].data_files]
+        losing = [item for item in at_files if lost_file(record.workloads[item.workload], item)]
+        later = losing or at_files or later
+    else:
+        later = [ending for ending in later if ending.at >= outcome.seen_at]
     first: dict[str, Ending] = {}
-    for ending in endings:
-        if since <= ending.at <= outcome.read_back.ended_at:
-            first.setdefault(ending.workload, ending)
+    for ending in later:
+        first.setdefault(ending.workload, ending)
     return tuple(first.values())
 
 

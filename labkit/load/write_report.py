@@ -64,8 +64,21 @@ WORDINGS = {
         "Look for errors in the logs of the application and of its workers. If they are only "
         "slow, raise --read-timeout.",
     ),
+    WriteKind.UNFINISHED: Wording(
+        "never finished",
+        "The writes are stored, but what the read waits for has not happened: {detail}.",
+        "Look for errors in the worker's log. It must connect again after a failure, and remove a "
+        "job from its queue only when that is done. If it is only slow, raise --read-timeout.",
+    ),
+    WriteKind.OTHER_VERSION: Wording(
+        "written by another version",
+        "Writes from {written_in} cannot be read under {read_in}, although new ones can.",
+        "Each version must read what its neighbours write. Add the new form beside the old one, "
+        "and remove the old one only in a later release.",
+    ),
     WriteKind.UNKNOWN: Wording("unknown", "The record does not show the cause: {detail}.", ""),
 }
+_FAILED = (State.LOST, State.INCONSISTENT, State.UNFINISHED, State.INCOMPATIBLE)
 
 
 class WriteReport:
@@ -76,7 +89,9 @@ class WriteReport:
         causes = attribute_writes(record, self._outcomes)
         self._read_backs = list(writes.read_backs)
         self._counts = Counter(outcome.state for outcome in self._outcomes)
-        self.lost = [item.write.id for item in self._outcomes if item.state is State.LOST]
+        waited_for = (State.LOST, State.UNFINISHED, State.INCOMPATIBLE)
+        self.given_up = [item.write.id for item in self._outcomes if item.state in waited_for]
+        self.seen = [item.write.id for item in self._outcomes if item.seen_at]
         self._causes = _entries(record, self._outcomes, causes)
         self.by_disturbance: dict[int, ReadBackResult] = {}
         """The `writes` of each disturbance that a read-back has followed, by its index."""
@@ -135,31 +150,41 @@ def _judged(counts: Counter[State]) -> WriteCounts:
     return WriteCounts(
         lost=counts[State.LOST],
         inconsistent=counts[State.INCONSISTENT],
+        unfinished=counts[State.UNFINISHED],
+        incompatible=counts[State.INCOMPATIBLE],
         unread=counts[State.UNREAD],
-        verdict="failed" if counts[State.LOST] or counts[State.INCONSISTENT] else verdict,
+        verdict="failed" if any(counts[state] for state in _FAILED) else verdict,
     )
 
 
 def _entries(
     record: LoadRecord, selected: Sequence[Outcome], causes: Mapping[str, WriteCause]
 ) -> list[WriteLoss]:
-    groups: dict[tuple[WriteCause, State], list[Outcome]] = {}
+    groups: dict[tuple[WriteCause, State, str, str], list[Outcome]] = {}
     for outcome in selected:
         if cause := causes.get(outcome.write.id):
-            groups.setdefault((cause, outcome.state), []).append(outcome)
-    return [_entry(record, cause, state, group) for (cause, state), group in groups.items()]
+            key = cause, outcome.state, outcome.phase, _phase_of_read(outcome)
+            groups.setdefault(key, []).append(outcome)
+    return [_entry(record, cause, state, group) for (cause, state, *_), group in groups.items()]
+
+
+def _phase_of_read(outcome: Outcome) -> str:
+    return outcome.read_back.phase if outcome.read_back else ""
 
 
 def _entry(
     record: LoadRecord, cause: WriteCause, state: State, group: Sequence[Outcome]
 ) -> WriteLoss:
     wording, ending = WORDINGS[cause.kind], cause.ending
+    written_in, read_in = group[0].phase, _phase_of_read(group[0])
     sentence = wording.sentence.format(
         workload=cause.workload,
         detail=cause.detail,
         place=f"in {cause.detail}" if cause.detail else "in its memory or its container",
         node=ending.replica.node if ending else "",
         noun=record.noun,
+        written_in=written_in,
+        read_in=read_in,
     )
     first = group[0].write
     return WriteLoss(
@@ -175,4 +200,6 @@ def _entry(
         spans=spans_of(outcome.write.sent_at for outcome in group),
         ids=[outcome.write.id for outcome in group],
         example=first.read_path.replace(ID, first.id),
+        written_in=written_in,
+        read_in=read_in,
     )

@@ -15,7 +15,10 @@ import subprocess
 import sys
 import sysconfig
 import tempfile
+from dataclasses import asdict
 from pathlib import Path
+
+from labkit.load.scenario import scenario_of_flags
 
 ROOT = Path(__file__).parents[2]
 PACKAGES = sysconfig.get_path("platlib")
@@ -51,7 +54,14 @@ def measure(tree, port, rate, request):
         # Before it could send headers, which may be secret, the sender took an argument.
         arguments = [] if Path(tree, "labkit/load/process.py").exists() else [json.dumps(options)]
         options |= {"request": request, "ids": ("w00000000", 0), "tracks_backends": bool(namespace)}
-        options["read_path"] = "/{{id}}" if request["body"] else ""
+        options["read_path"] = read = "/{{id}}" if request["body"] else ""
+        if Path(tree, "labkit/load/scenario.py").exists():
+            del options["request"], options["read_path"]
+            lines = [": ".join(header) for header in request["headers"]]
+            scenario = scenario_of_flags(
+                "/", request["method"], lines, request["body"], read or None
+            )
+            options |= {"scenario": asdict(scenario), "session": None}
         with subprocess.Popen(
             [sys.executable, *flags, "-m", "labkit.load.sender", *arguments],
             cwd=tree,
@@ -87,6 +97,7 @@ def main():
         for revision in sys.argv[1:2]:
             export(revision, earlier)
             trees[revision] = earlier, GET
+            trees["  with --read"] = earlier, WRITE
         server = multiprocessing.get_context("fork").Process(target=serve, args=[listener])
         server.start()
         try:

@@ -4,7 +4,14 @@ from __future__ import annotations
 
 from typing import Final
 
-from labkit.load.results import ExplainedCause, LoadSummary, WriteCounts, WriteLoss, WriteTotals
+from labkit.load.results import (
+    ExplainedCause,
+    LoadSummary,
+    WriteCounts,
+    WriteLoss,
+    WriteSummary,
+    WriteTotals,
+)
 
 
 def write_losses(load: LoadSummary) -> list[WriteLoss]:
@@ -14,8 +21,8 @@ def write_losses(load: LoadSummary) -> list[WriteLoss]:
 
 def missing_counts(writes: WriteCounts) -> list[str]:
     """Return a text such as "3 lost" for each state of writes that were not found."""
-    states: Final = ("lost", "inconsistent", "unread")
-    return [f"{writes[state]} {state}" for state in states if writes[state]]
+    states: Final = ("lost", "inconsistent", "unfinished", "incompatible", "unread")
+    return [f"{writes[state]} {state}" for state in states if writes.get(state)]
 
 
 def totals_of(writes: WriteTotals) -> str:
@@ -34,6 +41,19 @@ def totals_of(writes: WriteTotals) -> str:
             f" {unknown} more got an error or no answer, so whether they were stored is unknown."
         )
     return text
+
+
+def notes_on(writes: WriteSummary) -> list[str]:
+    """Return what to do about unread writes, or what a pass has not tested."""
+    notes = []
+    if writes["unread"] and writes["hint"]:
+        notes.append(f"Next, {writes['hint']}.")
+    if count := writes["new_logins"]:
+        times = "once" if count == 1 else f"{count} times"
+        notes.append(f"The application refused the login, so the setup was repeated {times}.")
+    if writes["verdict"] == "passed":
+        notes.append(f"Not tested: {'; '.join(writes['not_tested'])}.")
+    return notes
 
 
 def count_of(count: int, state: str) -> str:

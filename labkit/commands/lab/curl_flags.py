@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import codecs
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.files.text_files import decode
 from labkit.load.options import LoadBody
-from labkit.load.request import BODY_MAX
+from labkit.load.request import BODY_MAX, header_lines
 
 if TYPE_CHECKING:
     from labkit.commands.grammar.flags import Flags
@@ -21,19 +23,28 @@ def request_fields(flags: Flags, surface: Surface) -> LoadBody:
     headers: list[str] = []
     for value in flags["data"]:
         if value.startswith("@"):
-            parts.append(_read("-d", value[1:], surface).replace("\r", "").replace("\n", ""))
+            parts.append(_body_in(value[1:], surface))
         else:
             parts.append(value)
     for value in flags["header"]:
-        lines = _read("-H", value[1:], surface).splitlines() if value.startswith("@") else [value]
-        headers += filter(None, lines)
+        is_file = value.startswith("@")
+        text = decode(_read("-H", value[1:], surface), value[1:]) if is_file else value
+        headers += header_lines(text) if is_file else filter(None, [text])
     if parts:
         fields["data"] = "&".join(parts)
     return {**fields, "headers": headers} if headers else fields
 
 
-def _read(flag: str, name: str, surface: Surface) -> str:
-    """Return a file's text, or for `-` that of stdin. Other bytes than UTF-8 are kept too."""
+def _body_in(name: str, surface: Surface) -> str:
+    """Return a file without its line ends, as curl does. Other bytes than UTF-8 are kept."""
+    data = _read("-d", name, surface)
+    has_mark = data.startswith((codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    text = decode(data, name) if has_mark else data.decode(errors="surrogateescape")
+    return text.replace("\r", "").replace("\n", "")
+
+
+def _read(flag: str, name: str, surface: Surface) -> bytes:
+    """Return a file's bytes, or for `-` those of stdin."""
     if name == "-" and surface.stdin is None:
         raise InvalidParameter(f"{flag} @-: there is no standard input here", hint=f"{flag} @FILE")
     try:
@@ -48,4 +59,4 @@ def _read(flag: str, name: str, surface: Surface) -> str:
         ) from None
     if len(data) > BODY_MAX:
         raise InvalidParameter(f"{flag}: {name} is larger than 1 MiB", hint="use a smaller file")
-    return data.decode(errors="surrogateescape")
+    return data

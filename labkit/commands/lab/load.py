@@ -19,13 +19,16 @@ from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.output.sanitize import for_terminal
+from labkit.base.variables import ENVIRONMENT
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.lab.curl_flags import request_fields
+from labkit.commands.lab.scenario_variables import with_variables
 from labkit.commands.load_report import show_causes, show_result
-from labkit.load.application import FILE, described_directory, read_application
+from labkit.load.application import FILE, described_directory, read_application, read_requests
 from labkit.load.options import LoadBody
 from labkit.load.request import Request
+from labkit.load.scenario_table import parse_scenario
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -73,6 +76,7 @@ there were others, and 2 if the run was inconclusive.
 -d, --data list        | Body of the requests, or @FILE; a form, unless -H sets Content-Type
 -H, --header list      | Header of the requests, as in 'Name: value', or @FILE
 --read string          | URL path that reads a write back; it can have {{id}} or {{response.FIELD}}
+--scenario string      | File with requests as in labkit.toml, such as a login before the writes
 --read-timeout float   | Seconds for which a write may be missing before it is lost (default 15)
 -n, --namespace string | Namespace, or Compose project; by default, that of kubectl's context
 --disturb string       | Test with all, or some of crash,delete,scale,node,drain,rollout
@@ -93,7 +97,7 @@ class _Test:
 
     @property
     def reads_back(self) -> bool:
-        return "read" in self.body
+        return "read" in self.body or "scenario" in self.body
 
 
 def run(
@@ -138,8 +142,8 @@ def run(
     if test.disturbances:
         return _EXIT_CODES[load["verdict"]]
     if test.reads_back and code == 0:
-        return _EXIT_CODES[load["writes"]["verdict"]]
-    return code
+        code = _EXIT_CODES[load["writes"]["verdict"]]
+    return code or (_EXIT_CODES["inconclusive"] if load.get("untested") else 0)
 
 
 def _parse(words: list[str], selection: Selection, surface: Surface, prog: str) -> _Test | None:
@@ -165,6 +169,7 @@ def _parse(words: list[str], selection: Selection, surface: Surface, prog: str) 
         )
     body = _body(flags, described, selection, surface)
     body["service"] = service
+    body["keep-alive"] = bool(disturbances)
     if (command or disturbances) and not flags.given("seconds"):
         body["seconds"] = _SECONDS_OF_A_COMMAND
     return _Test(body=body, command=command, disturbances=disturbances, as_json=flags["json"])
@@ -208,6 +213,13 @@ def _conduct(test: _Test, running: RunningLoad, surface: Surface) -> int:
 def _described(flags: Flags, operand: str, surface: Surface) -> tuple[str, LoadBody]:
     """Return the service, and the options that the surrounding project's description adds."""
     has_request = any(map(flags.given, ("path", "request", "data", "header", "read")))
+    if flags.given("scenario"):
+        if has_request:
+            raise InvalidParameter(
+                "--scenario has the requests", hint="leave out --path, -X, -d, -H and --read"
+            )
+        path = Path(flags["scenario"]).expanduser()
+        return operand, _with_environment(LoadBody(scenario=read_requests(path)), path.parent)
     directory = None if operand and has_request else described_directory(Path.cwd())
     if directory is None:
         return operand, {}
@@ -218,10 +230,20 @@ def _described(flags: Flags, operand: str, surface: Surface) -> tuple[str, LoadB
         return operand, {}
     if not has_request:
         surface.err(f"Using the requests of {for_terminal(str(directory / FILE))}\n")
-    options = LoadBody() if has_request else application.load_options()
+    options = (
+        LoadBody() if has_request else _with_environment(application.load_options(), directory)
+    )
     if application.namespace and not flags.given("namespace"):
         options["namespace"] = application.namespace
     return operand or application.entry, options
+
+
+def _with_environment(options: LoadBody, directory: Path) -> LoadBody:
+    """Add the variables that a scenario names. The lab's daemon has another environment."""
+    if "scenario" in options:
+        scenario = with_variables(parse_scenario(options["scenario"]), directory, ENVIRONMENT)
+        options["environment"] = dict(scenario.environment)
+    return options
 
 
 def _body(flags: Flags, described: LoadBody, selection: Selection, surface: Surface) -> LoadBody:
@@ -229,7 +251,8 @@ def _body(flags: Flags, described: LoadBody, selection: Selection, surface: Surf
     from labkit.client.targets.selection import current_namespace, selected_engine
 
     for name, needed in (("aim", "disturb"), ("read-timeout", "read")):
-        if flags.given(name) and not (flags.given(needed) or needed in described):
+        is_described = needed == "read" and "scenario" in described
+        if flags.given(name) and not (flags.given(needed) or is_described):
             raise InvalidParameter(
                 f"--{name} has no effect without --{needed}", hint=f"add --{needed}"
             )
@@ -246,6 +269,8 @@ def _body(flags: Flags, described: LoadBody, selection: Selection, surface: Surf
         body["namespace"] = "default"
         with contextlib.suppress(CommandError):  # a Swarm service needs no valid kubeconfig
             body["namespace"] = current_namespace(selection)
+    if flags.given("rate"):
+        described = {**described, "rate": flags["rate"]}
     return {**body, **described, "node": selected_engine(selection).node}
 
 

@@ -17,7 +17,8 @@ from labkit.base.files.text_files import read_text
 from labkit.base.types import JsonDict
 from labkit.host.image.builder.dockerfile import instructions
 from labkit.host.image.builder.dockerfile.parser import parse
-from labkit.load.application import EXAMPLES, POLL, parse_read_path, parse_write, repository_of
+from labkit.load.application import EXAMPLES, POLL, repository_of
+from labkit.load.scenario_table import parse_scenario
 from labkit.practice.project.compose import compose_file
 from labkit.practice.project.kubernetes import KubeTrial
 from labkit.practice.project.manifests import (
@@ -58,6 +59,7 @@ _STORE_IMAGES = re.compile(
     r"(postgres|postgis|mysql|mariadb|redis|valkey|mongo|rabbitmq|minio|couchdb|cassandra)\b"
 )
 _PROXY_IMAGES = re.compile(r"(nginx|httpd|caddy|haproxy|traefik|envoy)\b")
+_SECRET_NAME = re.compile(r"(?i)secret|token|passw|key|credential|auth")
 _DEPLOY_DIRECTORIES = ("k8s", "kubernetes", "manifests", "deploy", "deployment", "kustomize")
 
 
@@ -171,16 +173,27 @@ def _builds(directory: Path, project: str, built: dict[str, _Service]) -> dict[s
     for name, service in built.items():
         context = os.path.relpath(directory / service["build"].get("context", "."), directory)
         dockerfile = os.path.relpath(_dockerfile(directory, service), directory)
-        build = {"context": context}
+        build: dict[str, Any] = {"context": context}
         build |= (
             {} if Path(dockerfile) == Path(context, "Dockerfile") else {"dockerfile": dockerfile}
         )
         build |= {"target": target} if (target := service["build"].get("target")) else {}
+        build |= {"args": args} if (args := _build_arguments(service)) else {}
         value = context if len(build) == 1 else build
         image = _repository(service)
         if image or value not in builds.values():
             builds.setdefault(image or (f"{project}-{name}" if builds else project), value)
     return builds
+
+
+def _build_arguments(service: _Service) -> dict[str, str]:
+    """Return the arguments that have a value, without those that may be secrets from `.env`."""
+    arguments = service["build"].get("args") or {}
+    return {
+        name: str(value)
+        for name, value in arguments.items()
+        if value is not None and not _SECRET_NAME.search(name)
+    }
 
 
 def _from_dockerfile(path: Path) -> dict[str, Any]:
@@ -272,9 +285,9 @@ def _validated(key: str, answer: str, fields: dict[str, Any]) -> object:
     if key == "health" and not re.fullmatch(r"/[!-~]*", answer):
         raise InvalidParameter("A path begins with /, and has no spaces.")
     if key == "write":
-        parse_write(answer, [])
+        parse_scenario({"write": answer})
     if key == "read":
-        parse_read_path(answer, parse_write(fields["write"], []))
+        parse_scenario({"write": fields["write"], "read": answer})
     return answer
 
 

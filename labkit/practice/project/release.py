@@ -218,7 +218,7 @@ def releases_commit(trial: ReleaseTrial) -> Iterator[Verdict]:
 @requirement("The next push replaces the Pods, and `git revert` brings the earlier ones back")
 def releases_revert(trial: ReleaseTrial) -> Iterator[Verdict]:
     [earlier] = trial.marks()
-    ledger = ledger_of(trial) if trial.app.write else None
+    ledger = ledger_of(trial) if trial.app.scenario else None
     if ledger:
         ledger.write()
     hint = "Give each commit's image a tag of its own. With Helm, use `helm upgrade --install`."

@@ -1,30 +1,35 @@
-"""The requirements on the project's Gateway and routes."""
+"""The requirements on the project's Gateway and routes, or on its Ingress."""
 
 from __future__ import annotations
 
 import shlex
 import time
-from dataclasses import replace
 from typing import NamedTuple
 
 from labkit.base.kubeapi.gateway_api import GATEWAY_NAME_LABEL, GATEWAYS, HTTP_ROUTES
 from labkit.base.kubeapi.metadata import labels_of
+from labkit.base.types import JsonDict
+from labkit.cluster.kube.ingress.manifests import NAMESPACE as INGRESS_NAMESPACE
 from labkit.lessons.checks.checks import Verdict, eventually, expect, expect_all
 from labkit.lessons.checks.state.commands import recording
+from labkit.lessons.checks.state.errors import CannotJudge
+from labkit.load.application import FILE
 from labkit.load.exchange import Target
 from labkit.practice.project.kubernetes import KubeTrial
 from labkit.practice.project.manifests import name_of, of_kind, values_of
 from labkit.practice.project.requirement import requirement
 from labkit.practice.project.runner import Unmet, require
 from labkit.practice.project.trial import START_S
-from labkit.practice.project.writes import MarkedWrites, Votes
+from labkit.practice.project.writes import MarkedWrites, Votes, scenario_of
 
 GATEWAY_IMAGE = "nginx"
+_INGRESSES = "ingresses.networking.k8s.io"
 _POLL_HOST = "poll.test"
 
 
 class _Listener(NamedTuple):
     gateway: str
+    """The Gateway's name, or "" for the controller that serves all Ingresses."""
     address: str
     port: int
 
@@ -36,6 +41,19 @@ def _has_route(trial: KubeTrial) -> bool:
     for kind in ("Gateway", "HTTPRoute"):
         require(of_kind(trial.objects, kind), f"there is no {kind}", "a Gateway and an HTTPRoute")
     return True
+
+
+def _has_route_or_ingress(trial: KubeTrial) -> bool:
+    return bool(of_kind(trial.objects, "Ingress")) or _has_route(trial)
+
+
+def _ingress_rules(trial: KubeTrial) -> list[JsonDict]:
+    return [rule for item in trial.live(_INGRESSES) for rule in item["spec"].get("rules") or ()]
+
+
+def _ingress_listeners(trial: KubeTrial) -> list[_Listener]:
+    statuses = [ingress.get("status") for ingress in trial.live(_INGRESSES)]
+    return [_Listener("", address, 80) for address in values_of(statuses, "ip")]
 
 
 def _named_hosts(trial: KubeTrial) -> list[str]:
@@ -56,6 +74,8 @@ def _listeners(trial: KubeTrial) -> list[_Listener]:
 
 
 def _rejections(trial: KubeTrial) -> list[str]:
+    if not of_kind(trial.objects, "HTTPRoute"):
+        return []
     return [
         f"the HTTPRoute has {condition['type']}=False: {condition.get('message', '')}"
         for conditions in values_of(trial.live(HTTP_ROUTES), "conditions")
@@ -124,48 +144,56 @@ def routes_votes(trial: KubeTrial) -> Verdict:
 
 
 @requirement(
-    "A Gateway takes the application's requests",
-    in_files=_has_route,
+    "A Gateway or an Ingress takes the application's requests",
+    in_files=_has_route_or_ingress,
     only="own",
     is_gate=True,
 )
 def routes_requests(trial: KubeTrial) -> Verdict | bool:
+    has_route = bool(of_kind(trial.objects, "HTTPRoute"))
+    listeners = _listeners if has_route else _ingress_listeners
+    kind, class_key = (
+        ("Gateway", "gatewayClassName") if has_route else ("Ingress", "ingressClassName")
+    )
+
     def has_listener() -> Verdict:
         return expect(
-            _listeners(trial),
-            expected="a Gateway with an address and an HTTP listener",
+            listeners(trial),
+            expected=f"the {kind} has an address, at which it listens for HTTP",
             found="there is none",
-            hint="In the lab, its gatewayClassName must be nginx.",
+            hint=f"In the lab, its {class_key} must be nginx.",
         )
 
     trial.provide_images([GATEWAY_IMAGE])
     if not (verdict := eventually(has_listener, START_S)):
         return verdict
-    listener, app = _listeners(trial)[0], trial.app
-    host = next(iter(_named_hosts(trial)), trial.host).replace("*", "any")
-    if not (app.write and app.read):
+    listener, app, scenario = listeners(trial)[0], trial.app, scenario_of(trial)
+    hosts = _named_hosts(trial) if has_route else values_of(_ingress_rules(trial), "host")
+    host = next(iter(hosts), trial.host).replace("*", "any")
+    if not scenario:
         header = shlex.quote(f"Host:{host}")
         hint = f"A rule must send {app.health} to {trial.entry}."
         return trial.expect_available(f"--header {header} http://{listener}{app.health}", hint)
-    write, read = (
-        replace(request, headers=tuple(h for h in request.headers if h[0].lower() != "host"))
-        for request in (app.write, app.read)
-    )
-    ledger = MarkedWrites(trial, write, read)
+    ledger = MarkedWrites(trial, scenario.without_header("host"))
     ledger.target = lambda: _entrance(trial, listener, host)
     try:
         ledger.write()
     except Unmet as error:
         return expect(
             False,
-            expected=f"{error.expected} through the Gateway, for the host {host}",
+            expected=f"{error.expected} through the {kind}, for the host {host}",
             found="\n".join([*_rejections(trial), error.found]),
-            hint=f"A rule must send {write.path} and {read.path} to the Service of {trial.entry}.",
+            hint=f"A rule must send the requests of {FILE} to the Service of {trial.entry}.",
         )
     return True
 
 
 def _entrance(trial: KubeTrial, listener: _Listener, host: str) -> Target:
+    if not listener.gateway:
+        for service in trial.world.objects("services", INGRESS_NAMESPACE):
+            if listener.address in values_of(service.get("status"), "ip"):
+                return trial.entrance(service, listener.port, host)
+        raise CannotJudge("the lab's Ingress controller has no Service", hint="check again")
     for service in trial.live("services"):
         if labels_of(service).get(GATEWAY_NAME_LABEL) == listener.gateway:
             return trial.entrance(service, listener.port, host)
@@ -195,6 +223,14 @@ def routes_one_host(trial: KubeTrial) -> Verdict:
 
 def _expect_named_hosts(trial: KubeTrial) -> Verdict:
     """A 404 of the application cannot be told from the Gateway's, so the objects decide."""
+    if not of_kind(trial.objects, "HTTPRoute"):
+        has_default = any(item["spec"].get("defaultBackend") for item in trial.live(_INGRESSES))
+        return expect(
+            not has_default and all(rule.get("host") for rule in _ingress_rules(trial)),
+            expected="the Ingress takes only the application's host names",
+            found="it takes every name",
+            hint="Give each rule a `host`, and leave out `defaultBackend`.",
+        )
     listeners = [item for gateway in trial.live(GATEWAYS) for item in gateway["spec"]["listeners"]]
     is_limited = all(listener.get("hostname") for listener in listeners)
     routes = [route for route in trial.live(HTTP_ROUTES) if any(values_of(route, "backendRefs"))]

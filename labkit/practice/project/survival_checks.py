@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from labkit.lessons.checks.checks import Verdict, expect
-from labkit.load.application import Application
+from labkit.load.application import FILE, Application
 from labkit.practice.project.compose import ComposeTrial, compose_file
 from labkit.practice.project.image_checks import expect_page
 from labkit.practice.project.kubernetes import KubeTrial, ShippedTrial
@@ -14,7 +14,7 @@ from labkit.practice.project.manifests import WORKLOADS, name_of, of_kind, repli
 from labkit.practice.project.requirement import file_requirement, requirement
 from labkit.practice.project.traffic import disturb, expect_passed
 from labkit.practice.project.trial import Trial
-from labkit.practice.project.writes import Votes
+from labkit.practice.project.writes import Votes, scenario_of
 
 
 def shipped_trial(directory: Path, application: Application) -> Trial:
@@ -50,24 +50,11 @@ def _subject(trial: Trial) -> list[str]:
 
 
 def _requests(trial: Trial) -> list[str]:
-    """Return the application's requests as arguments. The headers may hold a token."""
-    write, read = trial.app.write, trial.app.read
-    if not (write and read):
-        return ["--path", trial.app.health]
-    headers = trial.scratch / "headers"
-    headers.write_text("".join(f"{name}: {value}\n" for name, value in write.headers), "utf-8")
-    body = [] if write.body is None else ["-d", write.body]
-    return [
-        "-X",
-        write.method,
-        "--path",
-        write.path,
-        *body,
-        "-H",
-        f"@{headers}",
-        "--read",
-        read.path,
-    ]
+    """Return the arguments for the application's requests."""
+    if scenario_of(trial):
+        return ["--scenario", FILE]
+    rate = trial.app.requests.get("rate")
+    return ["--path", trial.app.health, *(["--rate", f"{rate:g}"] if rate else [])]
 
 
 @requirement("It survives a crash and the replacement of each part, without losing {a_write}")

@@ -19,10 +19,12 @@ from labkit.lessons.checks.availability import REQUESTS, expect_no_failures
 from labkit.lessons.checks.checks import Verdict, expect
 from labkit.lessons.checks.state.commands import record_command, recording
 from labkit.lessons.checks.state.errors import CannotJudge
+from labkit.load import refusals
 from labkit.load.options import LoadBody
 from labkit.load.results import LoadSummary
 from labkit.practice.project.runner import TIMED_OUT, Unmet, tail
 from labkit.practice.project.trial import REQUEST_S, Trial
+from labkit.practice.project.writes import scenario_of
 
 _PAUSE_S, _LOAD_S, _DISTURB_S = 0.05, 600.0, 780.0
 _TRAFFIC = """rm -f /tmp/stop /tmp/done
@@ -48,7 +50,11 @@ def measure(trial: Trial, service: str, namespace: str = "default") -> Iterator[
     body = LoadBody(service=service, namespace=namespace, rate=rate, timeout=REQUEST_S)
     if not trial.app.is_poll:
         body |= trial.app.load_options()
-        body.pop("read", None)
+        body["rate"] = min(rate, trial.app.requests.get("rate", rate))
+    if scenario := scenario_of(trial):
+        body["scenario"] = body["scenario"].copy()
+        del body["scenario"]["read"]
+        body["environment"] = dict(scenario.environment)
     result: JsonDict = {}
     with closing(trial.lab_client()) as lab:
         identifier = lab.json("POST", "/v1/loads", {**body, "seconds": _LOAD_S})["id"]
@@ -70,6 +76,9 @@ def measure(trial: Trial, service: str, namespace: str = "default") -> Iterator[
 def expect_no_loss(load: JsonDict, hint: str) -> Verdict:
     """Judge the result of `measure`. A failure names its cause, if the record shows one."""
     causes = [cause["cause"] for cause in load["causes"]]
+    for reason in load["failures"]:
+        if refusals.RATE_LIMIT in reason:
+            raise CannotJudge(f"the run was inconclusive: {reason}", hint=refusals.hint_for(reason))
     if load["problem"] or set(causes) == {"machine"}:
         reason = load["problem"] or "requests timed out while the machine was overloaded"
         raise CannotJudge(reason, hint="check again")
@@ -110,6 +119,19 @@ def disturb(trial: Trial, arguments: Sequence[str]) -> LoadSummary:
     return cast(LoadSummary, json.loads(result.stdout))
 
 
+def _why_inconclusive(load: LoadSummary) -> tuple[str, str]:
+    """Return the reason, and what to try. Checking again helps only if the machine was at fault."""
+    if "writes" in load and load["writes"]["unread"] and load["writes"]["problem"]:
+        return load["writes"]["problem"], load["writes"]["hint"] or "check again"
+    if untested := load.get("untested"):
+        return untested["reason"], untested["hint"]
+    for reason in load.get("failures", ()):
+        if refusals.RATE_LIMIT in reason:
+            return reason, refusals.hint_for(reason)
+    problems = [result["problem"] for result in load["disturbances"] if result["problem"]]
+    return next(iter(problems), "the machine was overloaded"), "check again"
+
+
 def expect_passed(load: LoadSummary) -> Verdict:
     """Judge the result of `disturb`. A failure has the causes, and their remedies as its hint."""
     # An overloaded machine also delays probes and endpoints, so it can cause any other failure of
@@ -117,9 +139,8 @@ def expect_passed(load: LoadSummary) -> Verdict:
     causes = {cause["cause"] for result in load["disturbances"] for cause in result["causes"]}
     has_lost_writes = "writes" in load and load["writes"]["verdict"] == "failed"
     if load["verdict"] == "inconclusive" or ("machine" in causes and not has_lost_writes):
-        problems = [result["problem"] for result in load["disturbances"] if result["problem"]]
-        reason = next(iter(problems), "the machine was overloaded, or some reads failed")
-        raise CannotJudge(f"the run was inconclusive: {reason}", hint="check again")
+        reason, hint = _why_inconclusive(load)
+        raise CannotJudge(f"the run was inconclusive: {reason}", hint=hint)
     lines, remedies = [], []
     for loss in write_losses(load):
         lines.append(heading_of(loss, load))

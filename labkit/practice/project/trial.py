@@ -73,7 +73,7 @@ class Trial(Runner):
         return {
             name
             for build in self.app.builds.values()
-            for name in base_images(self.directory / build.dockerfile, target=build.target)
+            for name in base_images(self.directory / build.dockerfile, build.args, build.target)
         }
 
     def built_as(self, reference: str) -> str:
@@ -103,12 +103,16 @@ class Trial(Runner):
 
     def build(self, build: Build, tag: str, root: Path = Path()) -> str:
         """Build an image from the project, or from its copy at `root`. Return the output."""
-        self.provide_images(base_images(self.directory / build.dockerfile, target=build.target))
+        self.provide_images(
+            base_images(self.directory / build.dockerfile, build.args, build.target)
+        )
         options = ["-t", tag]
         if Path(build.dockerfile) != Path(build.context, "Dockerfile"):
             options += ["-f", str(root / build.dockerfile)]
         if build.target:
             options += ["--target", build.target]
+        for name, value in build.args.items():
+            options += ["--build-arg", f"{name}={value}"]
         return self.run_build(shlex.join(["docker", "build", *options, str(root / build.context)]))
 
     def run_build(self, line: str) -> str:
@@ -258,8 +262,8 @@ class Trial(Runner):
     @property
     def host(self) -> str:
         """The host name of the requests, on which a server may insist."""
-        headers = self.app.write.headers if self.app.write else ()
-        return next((value for name, value in headers if name.lower() == "host"), "localhost")
+        scenario = self.app.scenario
+        return (scenario and scenario.write.request.header("host")) or "localhost"
 
     def request(self, path: str = "", options: str = "") -> ExecResult:
         """Send the entry one request."""

@@ -13,13 +13,19 @@ from dataclasses import replace
 from typing import TypeVar
 from urllib.parse import urlencode
 
+from labkit.base.errors import LabkitError
+from labkit.commands.lab.scenario_variables import with_variables
 from labkit.lessons.checks.checks import Verdict, eventually, expect
+from labkit.lessons.checks.state.errors import CannotJudge
+from labkit.load import refusals
 from labkit.load.application import FILE
-from labkit.load.exchange import Exchange, Target, open_socket
+from labkit.load.connections import Connections
+from labkit.load.exchange import Target
 from labkit.load.reader import ReadJob, ReadResult, read_back
-from labkit.load.request import Request, ids, is_acknowledgement, new_id_prefix
-from labkit.load.request import with_response_fields as read_path_of
-from labkit.load.writes import State, Write
+from labkit.load.request import ids, new_id_prefix
+from labkit.load.scenario import Scenario
+from labkit.load.session import SETUP, Session
+from labkit.load.writes import State, Write, write_of
 from labkit.practice.project.members import broken
 from labkit.practice.project.requirement import NotApplicable
 from labkit.practice.project.runner import Unmet
@@ -30,7 +36,10 @@ _WRITES = 6
 """If each of two replicas has data of its own, so many writes and their reads show it."""
 _STORE_S = 15.0
 """How long a worker may take to store a write, as for `load`."""
-_BODY_MAX = 1 << 20
+_EMPTY_STORE = (
+    "The check starts with an empty store, where no token from elsewhere is valid. "
+    f"Register and log in with `setup` in {FILE}."
+)
 
 
 class Ledger(ABC):
@@ -52,9 +61,18 @@ def ledger_of(trial: Trial) -> Ledger:
     """Return an empty ledger. Raises NotApplicable if the application takes no writes."""
     if trial.app.is_poll:
         return Votes(trial)
-    if not (trial.app.write and trial.app.read):
+    if not (scenario := scenario_of(trial)):
         raise NotApplicable(f"{FILE} names no request that writes")
-    return MarkedWrites(trial, trial.app.write, trial.app.read)
+    return MarkedWrites(trial, scenario)
+
+
+def scenario_of(trial: Trial) -> Scenario | None:
+    """Return the application's scenario, with the project's variables. Raises Unmet."""
+    scenario = trial.app.scenario
+    try:
+        return scenario and with_variables(scenario, trial.directory, {})
+    except LabkitError as error:
+        raise Unmet(f"{error.message}; {error.hint}", f"each variable that {FILE} names") from None
 
 
 def expect_survival(trial: Trial, disturb: Callable[[], None], hint: str) -> Verdict:
@@ -100,17 +118,24 @@ class Votes(Ledger):
 class MarkedWrites(Ledger):
     """Writes that each carry an ID, and are read back as `load --read` does."""
 
-    def __init__(self, trial: Trial, write: Request, read: Request) -> None:
+    def __init__(self, trial: Trial, scenario: Scenario) -> None:
         super().__init__(trial)
         self.target: Callable[[], Target] = trial.target
-        self._job = ReadJob(Target("", 0), write, read, new_id_prefix(), _STORE_S, replicas=2)
-        self._ids = ids(self._job.id_prefix, 0)
+        self._job = ReadJob(
+            target=Target("", 0),
+            scenario=scenario,
+            id_prefix=new_id_prefix(),
+            timeout_s=_STORE_S,
+            rate=scenario.rate or ReadJob.rate,
+            replicas=2,
+        )
+        self._ids = ids(self._job.id_prefix, 1)
         self._stored: list[Write] = []
 
     def write(self) -> None:
         writes = [self._acknowledged() for _ in range(_WRITES)]
-        result = self._read(writes, _STORE_S)
-        if result.mentions is None:
+        result = self._read(writes)
+        if not result.is_controlled:
             problem = f"{result.problem}\n{self.trial.explanation()}".strip()
             raise Unmet(problem, f"`read` in {FILE} shows what `write` has stored")
         if result.absent:
@@ -121,43 +146,58 @@ class MarkedWrites(Ledger):
     def expect_kept(self, hint: str) -> Verdict:
         expected = f"all {len(self._stored)} writes are still there"
         try:
-            # Once a new write can be read, a missing old one is not just late.
-            self._read([self._acknowledged()], _STORE_S)
+            self._acknowledged()  # it waits for an application that is still starting
         except Unmet as error:
             found = f"the application no longer takes writes: {error.found}"
             return expect(False, expected=expected, found=found, hint=hint)
-        result = self._read(self._stored, 1.0)
+        result = self._read(self._stored)
         found = _absence(result, self._stored)
         return expect(not result.absent, expected=expected, found=found, hint=hint)
 
     def _acknowledged(self) -> Write:
         """Repeat a write while the application may still be starting. Raises Unmet."""
-        request, writes = self._job.write, []
+        scenario, writes = self._job.scenario, []
 
         def attempt() -> Verdict:
-            identifier, target = next(self._ids), self.target()
-            exchange = Exchange(target, request, identifier, _BODY_MAX)
-            problem = _run(_exchanged(exchange, target))
-            if not problem and is_acknowledgement(exchange.status):
-                path = read_path_of(self._job.read.path, exchange.body)
-                writes.append(Write(identifier, time.time(), path))
-            elif not problem:
-                problem = f"{exchange.rejection()}: {exchange.first_line()}"
+            time.sleep(scenario.rate and 1 / scenario.rate)
+            session, identifier = Session(scenario, self._job.session), next(self._ids)
+            sent = _run(session.write(self.target(), Connections(), identifier))
+            self._job.session, status = session.state, sent.exchange.status
+            if not sent.exchange.failure:
+                writes.append(write_of(scenario, identifier, time.time(), sent.values))
+                return expect(True, expected="", found="")
+            problem = sent.exchange.describe()[1]
+            _require_no_rate_limit(problem)
+            if 400 <= status < 500 and SETUP not in problem:
+                problem += f": {sent.exchange.first_line()}"
+            if refusals.asks_for_login(sent.exchange) and not scenario.setup:
+                problem += f"\n{_EMPTY_STORE}"
             # A route answers 404 until it is programmed.
-            is_refused = 0 < exchange.status < 500 and exchange.status != 404
-            is_final = bool(problem) and (is_refused or bool(broken(self.trial.members())))
-            return expect(writes, expected="", found=problem, final=is_final)
+            is_refused = 0 < status < 500 and status != 404 and refusals.ERROR not in problem
+            is_final = is_refused or bool(broken(self.trial.members()))
+            return expect(False, expected="", found=problem, final=is_final)
 
         if not (verdict := eventually(attempt, START_S)):
             cause = self.trial.explanation() or self.trial.diagnosis()
-            raise Unmet(f"{verdict.found}\n{cause}", f"{request.method} {request.path} succeeds")
+            raise Unmet(f"{verdict.found}\n{cause}", f"{scenario.write.request} succeeds")
         return writes[0]
 
-    def _read(self, writes: list[Write], timeout_s: float) -> ReadResult:
-        job = replace(self._job, target=self.target(), writes=writes, timeout_s=timeout_s)
+    def _read(self, writes: list[Write]) -> ReadResult:
+        """Read writes back. Raises CannotJudge if the scenario cannot show them."""
+        seen = [write.id for write in self._stored]
+        job = replace(self._job, target=self.target(), writes=writes, seen=seen)
         result = _run(read_back(job))
-        self._job.mentions, self._job.number = result.mentions, job.number + 1
+        self._job.session, self._job.number = result.session, job.number + 1
+        _require_no_rate_limit(result.problem)
+        if result.is_final:
+            raise CannotJudge(f"the reads were inconclusive: {result.problem}", hint=result.hint)
         return result
+
+
+def _require_no_rate_limit(problem: str) -> None:
+    if refusals.RATE_LIMIT in problem:
+        hint = f"set `rate` in {FILE} to the requests per second that the application allows"
+        raise CannotJudge(f"the requests were inconclusive: {problem}", hint=hint)
 
 
 def _absence(result: ReadResult, writes: list[Write]) -> str:
@@ -165,21 +205,11 @@ def _absence(result: ReadResult, writes: list[Write]) -> str:
     texts = {
         State.LOST: "are not found",
         State.INCONSISTENT: "are found only by some reads, as if each replica had data of its own",
+        State.UNFINISHED: f"are stored, but {result.unmet}",
         State.UNREAD: f"could not be read: {result.problem}",
     }
     counts = {text: states.count(state) for state, text in texts.items() if state in states}
     return "; ".join(f"{count} of {len(writes)} {text}" for text, count in counts.items())
-
-
-async def _exchanged(exchange: Exchange, target: Target) -> str:
-    """Send a request. Return why it has failed, or ""."""
-    try:
-        with open_socket(target) as sock:
-            async with asyncio.timeout(target.timeout_s):
-                await exchange.run(sock)
-    except (OSError, EOFError) as error:
-        return exchange.describe(error)[1]
-    return ""
 
 
 def _run(coroutine: Coroutine[None, None, _T]) -> _T:

@@ -83,6 +83,37 @@ def test_a_write_outside_a_volume_is_lost_and_one_inside_is_not(lab, tmp_path):
     assert (run.returncode, "acknowledged writes were read back" in run.stdout) == (0, True)
 
 
+LOGIN_SERVER = SERVER.replace(
+    "    def do_POST(self):\n",
+    """    def do_PUT(self):
+        self.reply(b'{"token": "s3cr3t-%d"}' % id(self.server))
+
+    def do_POST(self):
+        if self.headers["X-Token"] != f"s3cr3t-{id(self.server)}":
+            return self.send_error(401)
+""",
+)
+SCENARIO = """
+setup = {request = "PUT /login?key={{env.KEY}}", capture = {token = "json $.token"}}
+headers = "X-Token: {{token}}"
+write = "POST / item={{id}}"
+read = "/"
+"""
+
+
+@pytest.mark.slow
+def test_a_login_is_repeated_after_a_crash_and_never_shown(lab, tmp_path):
+    compose_up(lab, tmp_path, command=["python", "-c", LOGIN_SERVER], volumes=["data:/data"])
+    (tmp_path / "login.toml").write_text(SCENARIO)
+    (tmp_path / ".env").write_text(f"KEY={TOKEN}")
+    arguments = ("--scenario", str(tmp_path / "login.toml"), "--disturb", "crash", "--json")
+    run = labkit(lab.env, "load", "web", *arguments)
+    writes = json.loads(run.stdout)["writes"]
+    assert (writes["present"], writes["new_logins"] > 0) == (writes["acknowledged"], True)
+    assert "fsync" in writes["not_tested"][0]
+    assert "s3cr3t" not in run.stdout + run.stderr + lab.log()
+
+
 @pytest.mark.slow
 def test_an_interrupted_replacement_leaves_one_running_container(lab, tmp_path):
     compose_up(lab, tmp_path, stop_signal="SIGWINCH", stop_grace_period="3s")

@@ -32,7 +32,7 @@ def test_the_requests_are_those_of_a_load(tmp_path, encoding):
 
 def test_a_body_that_is_not_json_is_a_form(tmp_path):
     application = read(tmp_path, f'{SHORTEST}write = "POST / {{{{id}}}}=1"\nread = "GET /"')
-    assert "form" in dict(application.write.headers)["Content-Type"]
+    assert "form" in application.scenario.write.request.header("content-type")
 
 
 def test_stores_builds_and_the_names_of_images(tmp_path):
@@ -56,7 +56,13 @@ def test_stores_builds_and_the_names_of_images(tmp_path):
         ('manifests = "--kubeconfig=x"', "inside the project"),
         ('namespace = "a; b"', "lowercase letters"),
         ('secrets = "db"', "must be a table"),
-        ('builds = {a = {args = "x"}}', "only context"),
+        ('builds = {a = {ssh = "x"}}', "only context"),
+        ('builds = {a = {args = "x"}}', "a table of texts"),
+        ('write = "POST / {"a": "{{id}}"}"', "single quotes around"),
+        ("write = “POST /”", "straight quotation marks"),
+        ("setup = [{request = '/',\nonce = true}]", "on one line"),
+        ("setup = '/'", "`write` is missing"),
+        ("rate = 0", "between 0 and 500"),
         (f'{REQUESTS}headers = "@gone"', "cannot read gone"),
         ("#" * (5 << 20), "larger than 4 MiB"),
     ],

@@ -12,7 +12,6 @@ from labkit.load.request import (
     ids,
     new_id_prefix,
     parse_request,
-    with_response_fields,
 )
 
 FORM = ("Content-Type", "application/x-www-form-urlencoded")
@@ -74,17 +73,3 @@ def test_no_two_runs_or_processes_share_an_id():
     assert {len(identifier) for identifier in own} == {ID_LENGTH}
     text = "".join([*own, next(ids(new_id_prefix(), 1))])
     assert id_pattern(prefix).findall(text.encode()) == [item.encode() for item in own]
-
-
-@pytest.mark.parametrize(
-    ("field", "response", "path"),
-    [
-        ("id", b'{"id": 7}', "/7/{{id}}"),
-        ("rows.0.key", b'{"rows": [{"key": "a/b c"}]}', "/a%2Fb%20c/{{id}}"),
-        ("id", b'{"id": null}', ""),
-        ("id", b"[]", ""),
-        ("id", b"created", ""),
-    ],
-)
-def test_a_read_can_use_a_field_of_the_writes_response(field, response, path):
-    assert with_response_fields("/{{response." + field + "}}/{{id}}", response) == path

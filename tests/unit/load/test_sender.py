@@ -11,13 +11,16 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from labkit.load.connections import Connections
 from labkit.load.exchange import Target
 from labkit.load.options import LoadOptions
 from labkit.load.record import LoadRecord
-from labkit.load.request import Request, ids, parse_request
-from labkit.load.responses import why_untested
+from labkit.load.request import Request, ids
+from labkit.load.responses import why_mostly_failed, why_untested
 from labkit.load.run import Load
+from labkit.load.scenario import scenario_of_flags
 from labkit.load.sender import Bucket, Requester
+from labkit.load.session import Session
 from labkit.load.subject import Observation
 
 pytestmark = pytest.mark.long
@@ -30,8 +33,9 @@ PAGE = Request(path="/page")
 OK = b"HTTP/1.1 200 OK\r\n"
 
 
-async def count(target, bucket):
-    await Requester(PAGE, ids("w", 0)).count(target, bucket)
+async def count(target, bucket, *flags):
+    session = Session(scenario_of_flags(*flags or [PAGE.path]))
+    await Requester(session, ids("w12345678", 1)).count(target, bucket, Connections())
 
 
 def load_of(closed, rate, seconds):
@@ -132,7 +136,12 @@ def test_server_errors_and_malformed_responses_count_as_failures() -> None:
     [
         (b"HTTP/1.0 201 Created\r\n\r\n", 1, 0, None),
         (b"HTTP/1.0 303 See Other\r\n\r\n", 1, 0, None),
-        (b"HTTP/1.0 308 Moved\r\n\r\n", 0, 0, "answered 308 Moved"),
+        (
+            b"HTTP/1.0 308 Moved\r\nLocation: /b?c\r\n\r\n",
+            0,
+            0,
+            "answered 308 Moved, a redirect to /b",
+        ),
         (b"HTTP/1.0 422 No\r\n\r\n", 0, 0, "answered 422 No"),
         (b"HTTP/1.0 500 No s3cr3t-token\r\n\r\n", 0, 1, "answered 500 No ***"),
         (b"", 0, 1, "the connection was interrupted"),
@@ -147,15 +156,15 @@ async def test_a_write_is_acknowledged_rejected_or_unknown(answer, acknowledged,
         writer.write(answer)
         writer.close()
 
-    request = parse_request("/a/{{id}}", "", ["X-Key: s3cr3t-token"], "é={{id}}&end")
-    bucket, requester = Bucket(0.0), Requester(request, ids("w12345678", 1), "/read")
+    headers = ["X-Key: s3cr3t-token", "User-Agent:"]
+    bucket, flags = Bucket(0.0), ("/a/{{id}}", "", headers, "é={{id}}&end", "/read")
     async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
-        await requester.count(Target(*server.sockets[0].getsockname(), "web"), bucket)
+        await count(Target(*server.sockets[0].getsockname(), "web"), bucket, *flags)
     assert received == [
         (
             b"POST /a/w12345678010000000 HTTP/1.1\r\nHost: web\r\nX-Key: s3cr3t-token\r\n"
-            b"Content-Type: application/x-www-form-urlencoded\r\nContent-Length: 25\r\n"
-            b"Connection: close\r\n\r\n\xc3\xa9=w12345678010000000&end"
+            b"Content-Type: application/x-www-form-urlencoded\r\nAccept: */*\r\n"
+            b"Content-Length: 25\r\nConnection: close\r\n\r\n\xc3\xa9=w12345678010000000&end"
         )
     ]
     assert (len(bucket.writes), len(bucket.unknown_writes)) == (acknowledged, unknown)
@@ -168,9 +177,9 @@ async def test_the_response_to_head_has_no_body():
         writer.write(OK + b"Content-Length: 9\r\n\r\n")
         writer.close()
 
-    bucket, requester = Bucket(0.0), Requester(Request("HEAD"), ids("w", 0))
+    bucket = Bucket(0.0)
     async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
-        await requester.count(Target(*server.sockets[0].getsockname()), bucket)
+        await count(Target(*server.sockets[0].getsockname()), bucket, "/", "HEAD")
     assert bucket.answers == {"200 OK": 1}
 
 
@@ -196,7 +205,7 @@ def test_a_request_fails_after_its_targets_timeout() -> None:
 
 async def test_a_request_that_this_machine_cannot_send_is_not_the_services_loss(monkeypatch):
     monkeypatch.setattr(
-        "labkit.load.sender.open_socket", Mock(side_effect=OSError(errno.EMFILE, ""))
+        "labkit.load.connections.open_socket", Mock(side_effect=OSError(errno.EMFILE, ""))
     )
     bucket = Bucket(0.0)
     await count(Target("127.0.0.1", 0), bucket)
@@ -234,3 +243,21 @@ async def test_a_run_at_a_lowered_rate_still_sends_enough_requests_for_a_check(m
     summary = load.summary()
     assert (summary["rate"], summary["actual_rate"]) == (20, 5)
     assert summary["failed"] in (4, 8)  # four for each request within the time
+
+
+@pytest.mark.parametrize(
+    ("statuses", "is_disturbed", "hint"),
+    [
+        ((200, 429, 429), True, "--rate"),
+        ((200, 404, 404), True, "find the cause"),
+        ((200, 503, 503), False, "find the cause"),
+        ((200, 503, 503), True, None),
+        ((200, 200, 429), False, None),
+    ],
+)
+def test_a_run_whose_requests_mostly_failed_is_inconclusive(statuses, is_disturbed, hint):
+    buckets = [served(b"HTTP/1.0 %d X\r\n\r\n" % status) for status in statuses]
+    record = LoadRecord(losses=[loss for bucket in buckets for loss in bucket.losses])
+    counts = sum((bucket.statuses for bucket in buckets), Counter())
+    untested = why_mostly_failed(counts, record, is_disturbed=is_disturbed)
+    assert hint in untested["hint"] if hint else untested is None

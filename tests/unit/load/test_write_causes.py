@@ -186,3 +186,30 @@ def test_a_store_that_is_down_explains_a_timeout_on_a_busy_machine_too():
 def test_behind_a_proxy_only_a_bad_gateway_is_a_replica_that_does_not_listen(status, cause):
     record = application(lambda api: {1: [api], 10: [api, api._replace(name="new")]})
     assert request_causes(record, errors(11, 13, status)).keys() == {cause}
+
+
+def causes_after(record, *read_backs, phases=()):
+    writes = [Write(str(second), second, "/") for second in range(1, 10)]
+    history = WriteRecord(writes, [], [ReadBack(4.5, 4.6, 4, {}, phase="one"), *read_backs])
+    history.phases = list(phases)
+    totals = WriteReport(record, history).totals(history)
+    return totals["verdict"], [(item["cause"], item["workload"]) for item in totals["causes"]]
+
+
+GONE = {str(second): State.LOST for second in ALL}
+REPLACED_AT_30 = {1: [A], 30: [B]}
+
+
+def test_a_loss_that_a_cache_has_hidden_is_still_the_stores():
+    record = application(crashes, (), {"/db/log": "4"}, REPLACED_AT_30)
+    last = ReadBack(40, 41, 9, GONE, is_after_replacement=True)
+    assert causes_after(record, ReadBack(20, 21, 9, {}), last) == ("failed", [("no-volume", "db")])
+
+
+def test_writes_that_only_their_own_version_finds_stay_a_failure_after_the_rollback():
+    record = application(stays, CLAIM, {"/data/a": "4"}, REPLACED_AT_30)
+    phases = [(0, "one"), (30, "two"), (50, "one")]
+    read_backs = [ReadBack(40, 41, 9, GONE, phase="two"), ReadBack(60, 61, 9, {}, phase="one")]
+    for count in (1, 2):
+        result = causes_after(record, *read_backs[:count], phases=phases)
+        assert result == ("failed", [("other-version", "")])

@@ -49,7 +49,7 @@ def test_a_read_shows_a_write_only_if_it_differs_from_that_of_none(
     ],
 )
 def test_only_a_read_that_worked_can_miss_a_write(status, mentions, result):
-    assert result_of(Answer(status, mentions), 1) == result
+    assert result_of(Answer(status, mentions), 1, Answer(200, 0)) == result
 
 
 @pytest.mark.parametrize(

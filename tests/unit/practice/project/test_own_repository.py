@@ -67,7 +67,7 @@ def test_the_server_is_told_from_its_proxy_worker_and_migration(repository: Path
         "my-shop-edge": Build(".", "edge/Dockerfile"),
     }
     assert application.manifests == ("deploy/overlays/dev",)
-    assert (application.write.body, len(complaints)) == ('{"b": "{{id}}"}', 2)
+    assert (application.scenario.write.request.body, len(complaints)) == ('{"b": "{{id}}"}', 2)
 
 
 def test_starting_adds_one_file_and_names_what_it_lacks(repository: Path, capsys) -> None:
