@@ -113,6 +113,8 @@ class CellMatcher:
         current = [steps[self.position]] if self.position >= 0 else []
         upcoming = [step for step in steps[self.position + 1 :] if step.gap][:1]
         taken = [cell.step for cell in self._aliases.values() if cell.role == "step"]
-        candidates = [step for step in steps if step.is_task(text)]
+        # Several tasks may have one caption.
+        ahead_first = (*steps[self.position + 1 :], *steps[: self.position + 1])
+        candidates = [step for step in ahead_first if step.is_task(text)]
         candidates += [s for s in (*current, *upcoming) if s.is_around(text) and s not in taken]
         return ChapterCell("step", candidates[0]) if candidates else None

@@ -1,7 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { cellsInSight, fileInSight, levelInSight, marksOf } from "../../../labkit/jupyter/labextension/modules/place.js";
+import {
+  cellsInSight,
+  fileInSight,
+  levelInSight,
+  marksOf,
+} from "../../../labkit/jupyter/labextension/modules/place.js";
 
 const box = (top, height) => ({ getBoundingClientRect: () => ({ top, height, bottom: top + height }) });
 

@@ -38,7 +38,7 @@ def test_a_wrong_prediction_returns_with_its_manifest_and_counts_once(tmp_path, 
     assert "in 3 days" in next_card(copy, paths)["summary"][0]
 
     monkeypatch.chdir(path.parent)
-    assert expected_for(question.key) == wrong
+    assert expected_for(question.key) == question.names.name_of(wrong)
     monkeypatch.setattr("labkit.records.exam_journal.running_exam", lambda _paths: tmp_path)
     with pytest.raises(Conflict):
         next_card(copy, paths)

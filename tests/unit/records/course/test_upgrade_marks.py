@@ -9,6 +9,7 @@ from labkit.base.errors import InvalidParameter
 from labkit.lessons.checks.checks import check, check_of
 from labkit.lessons.copy.cell_merge import hashes, merge
 from labkit.lessons.outline.lesson import learners_form, read_lesson
+from labkit.lessons.tutor.cell_identity import CellMatcher
 from labkit.records.course.markup import source_of
 from labkit.records.course.upgrade_marks import levels_by_cell, upgrade_chapter, upgrade_exercise
 
@@ -104,6 +105,15 @@ def test_a_private_note_does_not_become_a_mark():
 def test_students_type_what_follows_a_tasks_mark_and_its_caption(source, shown):
     [step] = read_lesson("30", notebook(task=source)).steps
     assert (step.task, step.shown) == ("Task 30.1", shown)
+
+
+def test_tasks_with_one_caption_are_told_apart_by_their_order_where_cells_have_no_ids():
+    tasks = {name: f"#| task: 30.1{name}\n# Aufgabe\nx = 1" for name in "ab"}
+    matcher = CellMatcher(read_lesson("30", notebook(**tasks)))
+    for name in tasks:
+        cell = matcher.match(None, "# Aufgabe\nx = 2")
+        matcher.note(None, cell)
+        assert cell.step.id == name
 
 
 @pytest.mark.parametrize("source", ["#| edit: a.yaml\nx = 1", "#| task:\nx = 1", "#| task 30.1"])
