@@ -43,6 +43,7 @@ def within_limits(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 1: the jail has its own hostname and shared memory",
+    level=1,
     points=1,
     out_of=2,
     cell="level-1-namespaces",
@@ -59,6 +60,7 @@ def hostname(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2: the jail sees only its own processes",
+    level=2,
     points=1,
     out_of=2,
     cell="level-2-isolation",
@@ -75,6 +77,7 @@ def processes(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2: the host's files are unreachable, and /tmp is mounted",
+    level=2,
     points=2,
     out_of=2,
     cell="level-2-isolation",
@@ -99,6 +102,7 @@ def root(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2: the jail can reach only itself",
+    level=2,
     points=1,
     cell="level-2-isolation",
     hint=[
@@ -118,6 +122,7 @@ def network(world: World) -> Verdict:
 
 @check(
     title="Level 3: the jail's limits stopped the program",
+    level=3,
     points=2,
     out_of=4,
     cell="level-3-cgroup",
@@ -139,6 +144,7 @@ def limits(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 4: the shop is isolated and limited",
+    level=4,
     points=4,
     cell="incident-repair",
     hint=incident.hints("isolation"),
@@ -150,6 +156,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 4: you found the evidence",
+    level=4,
     points=2,
     cell="incident-evidence",
     hint=incident.hints("isolation", for_evidence=True),

@@ -20,6 +20,7 @@ NAMES = ("aster", "bluebell", "crocus", "daisy", "elder", "foxglove")
 
 @check(
     title="Level 1: you found the live billing service and its rejected invoice",
+    level=1,
     points=3,
     out_of=3,
     cell="level-1-billing",
@@ -55,6 +56,7 @@ def billing(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2: exactly the failed test containers are gone",
+    level=2,
     points=3,
     cell="level-3-cleanup",
     hint=[
@@ -81,6 +83,7 @@ def cleaned(world: World) -> Verdict:
 
 @check(
     title="Level 3: the till is open, and has its receipts",
+    level=3,
     points=4,
     cell="incident-repair",
     hint=incident.hints("lifecycle"),
@@ -92,6 +95,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=2,
     cell="incident-evidence",
     hint=incident.hints("lifecycle", for_evidence=True),

@@ -31,6 +31,7 @@ def expect_default_filter(world: World, name: str) -> Verdict:
 
 @check(
     title="Level 1: the running container has both limits",
+    level=1,
     points=1,
     out_of=2,
     cell="level-1-update",
@@ -59,6 +60,7 @@ def limits(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2: the converter works without privileges",
+    level=2,
     points=3,
     out_of=4,
     cell="level-2-confined",
@@ -100,6 +102,7 @@ def confined(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 3: the installer succeeds with the fewest capabilities",
+    level=3,
     points=3,
     cell="level-3-installer",
     hint=[
@@ -140,6 +143,7 @@ def installer(world: World) -> Verdict:
 
 @check(
     title="Level 4: the archiver works, and is still confined",
+    level=4,
     points=3.5,
     cell="incident-repair",
     hint=incident.hints("confinement"),
@@ -151,6 +155,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 4: you found the evidence",
+    level=4,
     points=1.5,
     cell="incident-evidence",
     hint=incident.hints("confinement", for_evidence=True),

@@ -40,6 +40,7 @@ def tokens(world: World) -> list[str]:
 
 @check(
     title="Level 1: you found the newer token",
+    level=1,
     points=3,
     cell="level-2-token",
     hint=[
@@ -54,6 +55,7 @@ def token(world: World) -> Verdict:
 
 @check(
     title="Level 2: library:clean works as before, without the tokens",
+    level=2,
     points=3,
     out_of=2,
     cell="level-2-clean",
@@ -93,6 +95,7 @@ def clean(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 3: version 3 is right",
+    level=3,
     points=4,
     cell="incident-repair",
     hint=incident.hints("layers"),
@@ -104,6 +107,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=2,
     cell="incident-evidence",
     hint=incident.hints("layers", for_evidence=True),

@@ -19,6 +19,7 @@ def in_no_layer(world: World, image: str, secret: str) -> Verdict:
 
 @check(
     title="Level 1: the image prints signs, without root",
+    level=1,
     points=2,
     out_of=2,
     cell="level-1-signs",
@@ -40,6 +41,7 @@ def signs(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 1: new prices reuse the fonts, and the password stays out",
+    level=1,
     points=2,
     out_of=2,
     cell="level-1-signs",
@@ -78,6 +80,7 @@ def expect_download(world: World, image: str, token: str) -> Verdict:
 
 @check(
     title="Level 2: the build uses the token, and stores it nowhere",
+    level=2,
     points=3,
     cell="level-3-catalog",
     hint=[
@@ -111,6 +114,7 @@ def catalog(world: World) -> Verdict:
 
 @check(
     title="Level 3: the label is printed",
+    level=3,
     points=3.5,
     cell="incident-repair",
     hint=incident.hints("builds"),
@@ -122,6 +126,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=1.5,
     cell="incident-evidence",
     hint=incident.hints("builds", for_evidence=True),

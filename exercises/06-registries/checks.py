@@ -75,6 +75,7 @@ def other_users(world: World) -> list[str]:
 
 @check(
     title="Level 1: the tag is restored, the evidence is kept, and the till is pinned",
+    level=1,
     points=3,
     out_of=3,
     cell="level-2-repair",
@@ -92,6 +93,7 @@ def repaired(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2: the vault admits only keeper",
+    level=2,
     points=2,
     cell="level-3-vault",
     hint=[
@@ -118,6 +120,7 @@ def locked(world: World) -> Verdict:
 
 @check(
     title="Level 2: the vault has the audited image as till:1.0",
+    level=2,
     points=1,
     cell="level-3-push",
     hint=["Log in first.", "An image's name decides which registry it is pushed to."],
@@ -128,6 +131,7 @@ def pushed(world: World) -> Verdict:
 
 @check(
     title="Level 3: the tills get the approved release",
+    level=3,
     points=3.5,
     cell="incident-repair",
     hint=incident.hints("registries"),
@@ -139,6 +143,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=1.5,
     cell="incident-evidence",
     hint=incident.hints("registries", for_evidence=True),

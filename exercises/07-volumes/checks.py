@@ -22,6 +22,7 @@ def ledger_mounts(world: World, container: str) -> list[str]:
 
 @check(
     title="Level 1: you found the data",
+    level=1,
     points=2,
     cell="level-1",
     hint=[
@@ -36,6 +37,7 @@ def total(world: World) -> Verdict:
 
 @check(
     title="Level 2: the image can write to a new volume",
+    level=2,
     points=2,
     cell="level-2-image",
     hint=[
@@ -59,6 +61,7 @@ def image(world: World) -> Verdict:
 
 @check(
     title="Level 2: the old ledger continues in a named volume",
+    level=2,
     points=2,
     cell="level-2-move",
     hint=[
@@ -85,6 +88,7 @@ def moved(world: World) -> Verdict:
 
 @check(
     title="Level 3: the shop is repaired",
+    level=3,
     points=3,
     cell="incident-repair",
     hint=incident.hints("volumes"),
@@ -96,6 +100,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=1,
     cell="incident-evidence",
     hint=incident.hints("volumes", for_evidence=True),

@@ -21,6 +21,7 @@ def reaches(world: World, client: str, host: str, text: str) -> Verdict:
 
 @check(
     title="Level 1: only the counter reaches the till",
+    level=1,
     points=4,
     out_of=3,
     cell="level-1-till",
@@ -49,6 +50,7 @@ def isolated(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2: the courier reaches the depot",
+    level=2,
     points=2,
     cell="incident-a-repair",
     hint=incident.hints("delivery"),
@@ -60,6 +62,7 @@ def delivery_repair(world: World) -> Verdict:
 
 @check(
     title="Level 2: you found the evidence",
+    level=2,
     points=1,
     cell="incident-a-evidence",
     hint=incident.hints("delivery", for_evidence=True),
@@ -70,6 +73,7 @@ def delivery_evidence(world: World) -> Verdict:
 
 @check(
     title="Level 3: the page is public, and the accounts are private",
+    level=3,
     points=2,
     cell="incident-b-repair",
     hint=incident.hints("window"),
@@ -81,6 +85,7 @@ def window_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=1,
     cell="incident-b-evidence",
     hint=incident.hints("window", for_evidence=True),

@@ -109,6 +109,7 @@ def ways_between(world: World, client: str, server: str) -> Iterator[str]:
 
 @check(
     title="Level 1: the counter takes orders, and the kitchen can only read them",
+    level=1,
     points=3,
     out_of=3,
     cell="level-1-bakery",
@@ -132,6 +133,7 @@ def orders(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 1: the recipe stays in the kitchen",
+    level=1,
     points=2,
     out_of=2,
     cell="level-1-bakery",
@@ -151,6 +153,7 @@ def recipe(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2: the page shows the price",
+    level=2,
     points=2.5,
     cell="incident-a-repair",
     hint=incident.hints("settings"),
@@ -162,6 +165,7 @@ def settings_repair(world: World) -> Verdict:
 
 @check(
     title="Level 2: you found the evidence",
+    level=2,
     points=1,
     cell="incident-a-evidence",
     hint=incident.hints("settings", for_evidence=True),
@@ -172,6 +176,7 @@ def settings_evidence(world: World) -> Verdict:
 
 @check(
     title="Level 3: the routine works at the first attempt",
+    level=3,
     points=2.5,
     cell="incident-b-repair",
     hint=incident.hints("routine"),
@@ -183,6 +188,7 @@ def routine_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=1,
     cell="incident-b-evidence",
     hint=incident.hints("routine", for_evidence=True),

@@ -54,6 +54,7 @@ def repeat_interrupted_incident(world: World) -> None:
 
 @check(
     title="Level 1: the image has the port and the check's timing",
+    level=1,
     points=2,
     out_of=4,
     cell="level-2-image",
@@ -79,6 +80,7 @@ def image(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 1: the health check notices the incident",
+    level=1,
     points=3,
     cell="level-2-fault",
     hint=[
@@ -109,6 +111,7 @@ def health(world: World) -> Verdict:
 
 @check(
     title="Level 2: the checkout stays up",
+    level=2,
     points=2.5,
     cell="incident-a-repair",
     hint=incident.hints("checkout"),
@@ -120,6 +123,7 @@ def checkout_repair(world: World) -> Verdict:
 
 @check(
     title="Level 2: you found the evidence",
+    level=2,
     points=1,
     cell="incident-a-evidence",
     hint=incident.hints("checkout", for_evidence=True),
@@ -130,6 +134,7 @@ def checkout_evidence(world: World) -> Verdict:
 
 @check(
     title="Level 3: the branch works, and can be observed",
+    level=3,
     points=2.5,
     cell="incident-b-repair",
     hint=incident.hints("monitoring"),
@@ -141,6 +146,7 @@ def monitoring_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=1,
     cell="incident-b-evidence",
     hint=incident.hints("monitoring", for_evidence=True),

@@ -35,6 +35,7 @@ def expect_leader_among(world: World, majority: set[str]) -> Verdict:
 
 @check(
     title="Level 1: you partitioned the swarm, and the majority elected a leader",
+    level=1,
     points=4,
     out_of=3,
     stop=True,
@@ -80,6 +81,7 @@ def expect_numbers(world: World, key: str, numbers: list[int]) -> Verdict:
 
 @check(
     title="Level 2: you reviewed the placements",
+    level=2,
     points=4,
     out_of=2,
     cell="review",
@@ -105,6 +107,7 @@ def zones(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 3: the lost write is back",
+    level=3,
     points=3,
     cell="incident-repair",
     hint=incident.hints("consensus"),
@@ -115,6 +118,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=3,
     cell="incident-evidence",
     hint=incident.hints("consensus", for_evidence=True),

@@ -36,6 +36,7 @@ def run_in_task(swarm: World, service: str, argv: Sequence[str]) -> ExecResult:
 
 @check(
     title="Level 1: the swarm works after losing a manager",
+    level=1,
     points=4,
     out_of=5,
     stop=True,
@@ -110,6 +111,7 @@ def expect_search_on_fast_nodes(swarm: World) -> Verdict:
 
 @check(
     title="Level 2: each node with a fast disk runs one task of search",
+    level=2,
     points=4,
     out_of=3,
     stop=True,
@@ -141,6 +143,7 @@ def placed(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 3: the service is repaired",
+    level=3,
     points=4,
     cell="incident-repair",
     hint=incident.hints("placement"),
@@ -152,6 +155,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=2,
     cell="incident-evidence",
     hint=incident.hints("placement", for_evidence=True),

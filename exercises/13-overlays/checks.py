@@ -45,6 +45,7 @@ def expect_contact(world: World, sender: str, receiver: str) -> Verdict:
 
 @check(
     title="Level 1: the third node is part of the overlay",
+    level=1,
     points=5,
     out_of=3,
     stop=True,
@@ -72,6 +73,7 @@ def joined(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2: the tunnel is repaired",
+    level=2,
     points=3,
     cell="incident-a-repair",
     hint=incident.hints("tunnel"),
@@ -82,6 +84,7 @@ def incident_a_repair(world: World) -> Verdict:
 
 @check(
     title="Level 2: you found the evidence",
+    level=2,
     points=2,
     cell="incident-a-evidence",
     hint=incident.hints("tunnel", for_evidence=True),
@@ -92,6 +95,7 @@ def incident_a_evidence(world: World) -> Verdict:
 
 @check(
     title="Level 3: the shop is repaired",
+    level=3,
     points=3,
     cell="incident-b-repair",
     hint=incident.hints("discovery"),
@@ -103,6 +107,7 @@ def incident_b_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=2,
     cell="incident-b-evidence",
     hint=incident.hints("discovery", for_evidence=True),

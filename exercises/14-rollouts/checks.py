@@ -89,6 +89,7 @@ def has_rollout(load: Load) -> bool:
 
 @check(
     title="Level 1: the stack serves customers",
+    level=1,
     points=4,
     out_of=5,
     cell="level-1-stack",
@@ -122,6 +123,7 @@ def stack(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2: version 2 and its key were released without a failed request",
+    level=2,
     points=5,
     out_of=5,
     cell="level-2-release",
@@ -158,6 +160,7 @@ def good_release(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 3: version 2 is released",
+    level=3,
     points=4,
     cell="incident-repair",
     hint=incident.hints("rollouts"),
@@ -169,6 +172,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=2,
     cell="incident-evidence",
     hint=incident.hints("rollouts", for_evidence=True),

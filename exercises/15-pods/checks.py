@@ -78,6 +78,7 @@ def expect_readiness(container: Any, failures: set[str]) -> Verdict:
 
 @check(
     title="Level 1: menu serves the kitchen's file, and cannot change it",
+    level=1,
     points=3,
     out_of=3,
     stop=True,
@@ -120,6 +121,7 @@ def menu(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2: archive is restarted only when it hangs",
+    level=2,
     points=3,
     out_of=4,
     cell="level-3-archive",
@@ -160,6 +162,7 @@ def archive(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 3: the shop's Pod is repaired",
+    level=3,
     points=2.5,
     cell="incident-repair",
     hint=incident.hints("pod-manifest"),
@@ -171,6 +174,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=1.5,
     cell="incident-evidence",
     hint=incident.hints("pod-manifest", for_evidence=True),

@@ -86,6 +86,7 @@ def expect_slow_pages(load: Any) -> Verdict:
 
 @check(
     title="Level 1: checkout answers through its Service, and updates without an extra Pod",
+    level=1,
     points=3,
     out_of=2,
     cell="level-1-checkout",
@@ -115,6 +116,7 @@ def deployment(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2: version 2 was released, and no request failed",
+    level=2,
     points=3,
     cell="level-2-release",
     hint=[
@@ -147,6 +149,7 @@ def release(world: World) -> Verdict:
 
 @check(
     title="Level 3: the shop is repaired",
+    level=3,
     points=2.5,
     cell="incident-repair",
     hint=incident.hints("release"),
@@ -158,6 +161,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=1.5,
     cell="incident-evidence",
     hint=incident.hints("release", for_evidence=True),

@@ -54,6 +54,7 @@ def other_open_ports(world: World, server: Any) -> list[str]:
 
 @check(
     title="Level 1: the Service films leads only to the site, also from outside",
+    level=1,
     points=2,
     out_of=2,
     stop=True,
@@ -77,6 +78,7 @@ def service(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2: only the site may connect to payments",
+    level=2,
     points=2,
     out_of=2,
     stop=True,
@@ -106,6 +108,7 @@ def policy(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 3: the Gateway routes by host, header and path",
+    level=3,
     points=2,
     out_of=3,
     cell="level-4-route",
@@ -134,6 +137,7 @@ def route(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 4: the shop is repaired",
+    level=4,
     points=2.5,
     cell="incident-repair",
     hint=incident.hints("connection"),
@@ -145,6 +149,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 4: you found the evidence",
+    level=4,
     points=1.5,
     cell="incident-evidence",
     hint=incident.hints("connection", for_evidence=True),

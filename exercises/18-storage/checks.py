@@ -133,6 +133,7 @@ def expect_writable(world: World, pod: Any) -> Verdict:
 
 @check(
     title="Level 1: the loans have moved to a claim",
+    level=1,
     points=3,
     out_of=2,
     cell="level-2-loans",
@@ -168,6 +169,7 @@ def loans(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2: each branch has its own claim and DNS name",
+    level=2,
     points=3,
     out_of=3,
     cell="level-3-branches",
@@ -201,6 +203,7 @@ def branches(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 3: the shop is repaired",
+    level=3,
     points=2.5,
     cell="incident-repair",
     hint=incident.hints("storage"),
@@ -212,6 +215,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=1.5,
     cell="incident-evidence",
     hint=incident.hints("storage", for_evidence=True),

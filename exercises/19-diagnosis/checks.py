@@ -6,6 +6,7 @@ from labkit import incidents as incident
 
 @check(
     title="Level 1: the Pod starts",
+    level=1,
     points=2,
     cell="incident-a-repair",
     hint=incident.hints("pod-start"),
@@ -17,6 +18,7 @@ def incident_a_repair(world: World) -> Verdict:
 
 @check(
     title="Level 1: you found the evidence",
+    level=1,
     points=1,
     cell="incident-a-evidence",
     hint=incident.hints("pod-start", for_evidence=True),
@@ -27,6 +29,7 @@ def incident_a_evidence(world: World) -> Verdict:
 
 @check(
     title="Level 2: the Pod serves",
+    level=2,
     points=2,
     cell="incident-b-repair",
     hint=incident.hints("pod-run"),
@@ -38,6 +41,7 @@ def incident_b_repair(world: World) -> Verdict:
 
 @check(
     title="Level 2: you found the evidence",
+    level=2,
     points=1,
     cell="incident-b-evidence",
     hint=incident.hints("pod-run", for_evidence=True),
@@ -48,6 +52,7 @@ def incident_b_evidence(world: World) -> Verdict:
 
 @check(
     title="Level 3: the shop is repaired",
+    level=3,
     points=2.5,
     cell="incident-c-repair",
     hint=incident.hints("ready-pods"),
@@ -59,6 +64,7 @@ def incident_c_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=1.5,
     cell="incident-c-evidence",
     hint=incident.hints("ready-pods", for_evidence=True),

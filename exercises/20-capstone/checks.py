@@ -133,6 +133,7 @@ def expect_one_writer(world: World) -> Verdict:
 
 @check(
     title="Level 1: every confirmed vote is counted",
+    level=1,
     points=3,
     out_of=3,
     cell="level-1-database",
@@ -153,6 +154,7 @@ def counted(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2: at most one in fifty requests failed",
+    level=2,
     points=3,
     cell="level-2-application",
     hint=[
@@ -178,6 +180,7 @@ def served(world: World) -> Verdict:
 
 @check(
     title="Level 3: the next town's votes are counted",
+    level=3,
     points=3,
     cell="incident-repair",
     hint=incident.hints("election"),
@@ -189,6 +192,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=1,
     cell="incident-evidence",
     hint=incident.hints("election", for_evidence=True),

@@ -27,6 +27,7 @@ def describe(permissions: Iterable[Permission]) -> list[str]:
 
 @check(
     title="Level 1: reporter has only the permissions that it needs",
+    level=1,
     points=3,
     out_of=3,
     cell="level-1-roles",
@@ -81,6 +82,7 @@ def serves_fetched_file(pod: Any) -> bool:
 
 @check(
     title="Level 2: teller runs in the restricted namespace",
+    level=2,
     points=3,
     cell="level-3-teller",
     hint=[
@@ -110,6 +112,7 @@ def admission(world: World) -> Verdict:
 
 @check(
     title="Level 3: the shop is repaired",
+    level=3,
     points=2.5,
     cell="incident-repair",
     hint=incident.hints("access"),
@@ -121,6 +124,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=1.5,
     cell="incident-evidence",
     hint=incident.hints("access", for_evidence=True),

@@ -27,6 +27,7 @@ def total(spec: Any, kind: str, resource: str) -> Fraction:
 
 @check(
     title="Level 1: api fits into its quota",
+    level=1,
     points=3,
     out_of=3,
     cell="level-1-resources",
@@ -114,6 +115,7 @@ def intolerance(tolerations: Sequence[Any], taints: Sequence[Any]) -> str:
 
 @check(
     title="Level 2: kube-2 is dedicated to payroll",
+    level=2,
     points=3,
     out_of=2,
     cell="level-2-payroll",
@@ -185,6 +187,7 @@ def follows_load(app: Any) -> Verdict:
 
 @check(
     title="Level 3: the shop has its Pods",
+    level=3,
     points=3,
     cell="incident-repair",
     hint=incident.hints("scheduling"),
@@ -196,6 +199,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=1,
     cell="incident-evidence",
     hint=incident.hints("scheduling", for_evidence=True),

@@ -40,6 +40,7 @@ def try_banner(world: World, **fields: Any) -> Any:
 
 @check(
     title="Level 1: the overlay adapts the base",
+    level=1,
     points=3,
     out_of=4,
     cell="level-1-overlay",
@@ -82,6 +83,8 @@ def overlay(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2 (optional): the API server validates Banners",
+    level=2,
+    optional=True,
     points=1.5,
     out_of=2,
     cell="level-3-definition",
@@ -125,6 +128,8 @@ def definition(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2 (optional): the operator reconciles the Banner",
+    level=2,
+    optional=True,
     points=1.5,
     out_of=2,
     stop=True,
@@ -155,6 +160,7 @@ def operator(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 3: the overlay is repaired",
+    level=3,
     points=3,
     cell="incident-repair",
     hint=incident.hints("packaging"),
@@ -166,6 +172,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=1,
     cell="incident-evidence",
     hint=incident.hints("packaging", for_evidence=True),

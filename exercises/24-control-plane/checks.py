@@ -8,6 +8,7 @@ from labkit import incidents as incident
 
 @check(
     title="Level 1: the original ledger is back",
+    level=1,
     points=5,
     out_of=2,
     stop=True,
@@ -40,6 +41,7 @@ def ledger(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2: new Pods start again",
+    level=2,
     points=3,
     cell="incident-repair",
     hint=incident.hints("control-plane"),
@@ -51,6 +53,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 2: you found the evidence",
+    level=2,
     points=2,
     cell="incident-evidence",
     hint=incident.hints("control-plane", for_evidence=True),

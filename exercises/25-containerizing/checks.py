@@ -96,6 +96,7 @@ def database_of(container: Any) -> tuple[str, PurePosixPath]:
 
 @check(
     title="Level 1: the image serves without root, and caches its packages",
+    level=1,
     points=3,
     out_of=3,
     cell="level-1",
@@ -132,6 +133,7 @@ def image(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2: the catalog starts after its migrations, with its data in a volume",
+    level=2,
     points=3,
     out_of=4,
     cell="level-2",
@@ -168,6 +170,7 @@ def project(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 3: the booking system is repaired",
+    level=3,
     points=3,
     cell="incident-repair",
     hint=incident.hints("containerizing"),
@@ -179,6 +182,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=1,
     cell="incident-evidence",
     hint=incident.hints("containerizing", for_evidence=True),

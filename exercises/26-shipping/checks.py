@@ -126,6 +126,7 @@ def was_released(world: World, image: str, load: Any) -> bool:
 
 @check(
     title="Level 1: two Pods from the registry answer through the Service",
+    level=1,
     points=3,
     out_of=4,
     cell="level-1",
@@ -160,6 +161,7 @@ def deployment(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 2: version 2 was released by its digest, and no request failed",
+    level=2,
     points=3,
     out_of=3,
     cell="level-2",
@@ -206,6 +208,7 @@ def release(world: World) -> Iterator[Verdict]:
 
 @check(
     title="Level 3: the release is repaired",
+    level=3,
     points=3,
     cell="incident-repair",
     hint=incident.hints("shipping"),
@@ -217,6 +220,7 @@ def incident_repair(world: World) -> Verdict:
 
 @check(
     title="Level 3: you found the evidence",
+    level=3,
     points=1,
     cell="incident-evidence",
     hint=incident.hints("shipping", for_evidence=True),

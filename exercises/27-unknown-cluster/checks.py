@@ -6,6 +6,7 @@ from labkit import incidents as incident
 
 @check(
     title="Level 1: the shop is repaired",
+    level=1,
     points=3.5,
     cell="incident-a-repair",
     hint=incident.hints("upstream"),
@@ -17,6 +18,7 @@ def incident_a_repair(world: World) -> Verdict:
 
 @check(
     title="Level 1: you found the evidence",
+    level=1,
     points=1.5,
     cell="incident-a-evidence",
     hint=incident.hints("upstream", for_evidence=True),
@@ -27,6 +29,7 @@ def incident_a_evidence(world: World) -> Verdict:
 
 @check(
     title="Level 2: the shop is repaired",
+    level=2,
     points=3.5,
     cell="incident-b-repair",
     hint=incident.hints("lockdown"),
@@ -38,6 +41,7 @@ def incident_b_repair(world: World) -> Verdict:
 
 @check(
     title="Level 2: you found the evidence",
+    level=2,
     points=1.5,
     cell="incident-b-evidence",
     hint=incident.hints("lockdown", for_evidence=True),
