@@ -7,7 +7,7 @@ import os
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from dataclasses import fields, replace
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -181,11 +181,12 @@ def review(call: Call) -> None:
 def policy(call: Call) -> None:
     """Run `labkit gradebook policy`."""
     directory, preview = GradeDirectory.existing(Path(call.args[0])), call.flags["dry-run"]
-    settings: dict[str, Any] = {
-        setting.name: call.flags[flag] if isinstance(setting.default, str) else _number(call, flag)
-        for setting in fields(LateRule)
-        if call.flags.given(flag := setting.name.replace("_", "-"))
-    }
+    settings: dict[str, Any] = {}
+    for flag in filter(call.flags.given, ("deducted-by", "percent-of")):
+        settings[flag.replace("-", "_")] = call.flags[flag]
+    numbers = ("percent-per-day", "max-percent", "grace-minutes", "zero-after-days")
+    for flag in filter(call.flags.given, numbers):
+        settings[flag.replace("-", "_")] = _number(call, flag)
     if bool(settings) == bool(call.args[1:]):
         raise InvalidParameter(
             "give either a policy file or options", hint="for example --percent-per-day 10"

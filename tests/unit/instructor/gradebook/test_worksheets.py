@@ -1,12 +1,14 @@
 """What Moodle's worksheets say, in whatever order they come: docs/gradebook.md."""
 
 import os
+import re
 import zipfile
 from pathlib import Path
 
 import pytest
 
 from labkit.grading.review_reason import ReasonKind
+from labkit.instructor.gradebook.exports.stale import exported_files
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.lms.moodle_status import delay_text, parse_time
 from labkit.instructor.gradebook.operations import cases, returning
@@ -166,6 +168,18 @@ def test_no_export_keeps_a_mark_that_has_become_undecided(classroom):
     assert "feedback.zip had marks that have changed, and was removed" in classroom.out
     assert "results.json has marks that have changed; do not upload it" in classroom.out
     assert Path("grades/results.json").read_text() == "edited"
+
+
+def test_an_export_of_an_earlier_release_is_withdrawn_too(classroom):
+    download(classroom, ADA, THREE, "--roster", sheet(TUESDAY))
+    record = Path("grades/grader/record.jsonl")
+    record.write_text(re.sub(r'"at": "\d{4}', '"at": "2001', record.read_text()))
+    exported_files(Path("grades")).write("old.filled.csv", b"3")
+    os.utime("grades/old.filled.csv", (1.1e9, 1.1e9))
+    classroom.labkit("gradebook", "mark", "grades", "Ada", "--comment", "Fine.")
+    assert Path("grades/old.filled.csv").exists()
+    fill(classroom, sheet(FRIDAY))
+    assert not Path("grades/old.filled.csv").exists()
 
 
 def test_feedback_has_no_report_without_a_mark(classroom):
