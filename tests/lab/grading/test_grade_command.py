@@ -110,8 +110,9 @@ def test_a_class_gets_the_expected_statuses_scores_and_review_list(
         "eve": ("timeout", ""),
         "'=fox": ("ok", "5"),
     }
-    # dan's file cannot be read, and eve ran out of time. So short a solution proves no copying.
-    assert list(table(tmp_path / "out" / "needs-review.csv")) == ["dan", "eve"]
+    # cat wrote nothing, dan's file cannot be read, and eve ran out of time. So short a solution
+    # proves no copying.
+    assert list(table(tmp_path / "out" / "needs-review.csv")) == ["cat", "dan", "eve"]
     assert fingerprints(class_of_six) == before
 
 

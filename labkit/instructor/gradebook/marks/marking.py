@@ -203,12 +203,14 @@ def _replayed_grade(
         others = [reason for reason in result.review if reason.kind != ReasonKind.MISMATCH]
         result = replace(result, review=others, evidence={})
     is_same_work = decided.last is not None and decided.last.basis.work == counted.upload.work
+    # Grades from before uploads were kept are long returned, and get no new cases.
+    is_untouched = result.status == "blank" and not result.review and counted.upload.content
     review = [
         *fall(counted.replays, decided.last if is_same_work else None),
         *result.review,
         *_withdrawn_variants(result),
         *([_DRAFT] if counted.origin.is_draft else []),
-        *([_BLANK] if result.status == "blank" and not result.review else []),
+        *([_BLANK] if is_untouched and not is_same_work else []),
         *work.platform_doubts,
         *choice.reasons,
         *_outdated(work, counted, record.checks),

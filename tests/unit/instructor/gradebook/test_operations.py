@@ -191,6 +191,8 @@ def test_an_untouched_notebook_is_listed_and_no_points_are_not_partial(classroom
     classroom.grade()
     assert (row().score, row().status) == (0, "failed")
     assert classroom.review == {"bo": "the notebook is as it was handed out"}
+    classroom.labkit("gradebook", "mark", "grades", "bo")
+    assert (classroom.scores["bo"], classroom.review) == ("0", {})
 
 
 def test_a_student_who_keeps_the_earlier_mark_is_told_of_the_correction(classroom):
