@@ -48,8 +48,11 @@ def sheet_facts(
         upload = uploads.get(owners.get(person.label, ""))
         timeline = Timeline(known, record.uploads.get(upload.student, []) if upload else [])
         status = _status(person, timeline, is_outdated=is_outdated)
+        if upload and upload.student != person.label:
+            status = replace(status, uploader=upload.student)
         if upload and is_with_download:
-            status = replace(status, work=upload.work)
+            is_stale = _was_read_before(upload, status, record)
+            status = replace(status, work=timeline.work_at(status) if is_stale else upload.work)
         elif upload:
             status = replace(status, work=_likely_work(status, upload, timeline, record))
         if status.has_work is False and known and (is_known or status.is_outdated):
@@ -120,14 +123,14 @@ def _likely_work(status: Status, newest: Upload, timeline: Timeline, record: Rec
     if status.is_outdated:
         return ""
     upload = newest if newest in timeline.unlisted else next(reversed(timeline.unlisted), newest)
-    last_read = max(u.at for u in record.uploads[upload.student] if u.work == upload.work)
-    return "" if _is_before(last_read, status, record.deadline.timezone) else upload.work
+    return "" if _was_read_before(upload, status, record) else upload.work
 
 
-def _is_before(read_at: str, status: Status, timezone: str) -> bool:
-    """Return whether files were read before a submission was made, by the course's clocks."""
+def _was_read_before(upload: Upload, status: Status, record: Record) -> bool:
+    """Return whether we had these very files before a submission, by the course's clocks."""
+    known = record.uploads.get(upload.student, [])
+    read_at = next((other.at for other in known if other == upload), "")
     if not read_at:
         return False
-    read = datetime.fromisoformat(read_at)
-    read = read.astimezone(ZoneInfo(timezone)) if timezone else read
-    return f"{read:%Y-%m-%d %H:%M}" < status.when
+    read, zone = datetime.fromisoformat(read_at), record.deadline.timezone
+    return f"{read.astimezone(ZoneInfo(zone)) if zone else read:%Y-%m-%d %H:%M}" < status.when

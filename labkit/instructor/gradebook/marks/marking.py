@@ -103,7 +103,7 @@ def _only_in_worksheets(students: list[Student], record: Record) -> Iterator[Stu
     for number in record.statuses.keys() - numbers:
         statuses = record.statuses[number]
         current = Timeline(statuses, []).current
-        if current and current.has_work and not any(status.work for status in statuses):
+        if current and current.has_work and not any(s.work or s.uploader for s in statuses):
             yield Student(label=current.student, uploader="")
 
 

@@ -54,6 +54,7 @@ class Timeline:
         else:  # a group's number may be that of a participant too
             label = student.uploader or student.label
             statuses = [fact for fact in record.about(label) if isinstance(fact, Status)]
+            statuses = statuses or record.statuses.get(record.participants.get(label, ""), [])
         return cls(statuses, record.uploads.get(student.uploader, []))
 
     def _adopt_later_download(self) -> None:

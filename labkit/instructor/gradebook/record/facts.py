@@ -168,6 +168,8 @@ class Status(Fact):
     """The time of the submission, in the worksheet's words."""
     work: str = ""
     """The work that came with the worksheet, or else was the student's newest."""
+    uploader: str = ""
+    """The name of the student's uploads, if that is another one, such as their group's."""
     when: str = ""
     """That time as "2026-11-03 14:00", or "" if its words cannot be read."""
     has_work: bool | None = None

@@ -47,6 +47,8 @@ class Record:
         self.uploads: dict[str, list[Upload]] = {}
         self.statuses: dict[str, list[Status]] = {}
         """What the worksheets say, by Moodle's number: a name can change."""
+        self.participants: dict[str, str] = {}
+        """The number of a student whose statuses are those of a group, by the group's name."""
         self.reversed: set[int] = set()
         self._by_name: dict[str, list[Fact]] = {}
         self._notebooks: dict[str, str] = {}
@@ -66,7 +68,10 @@ class Record:
             case Replay():
                 self._notebooks[fact.notebook] = fact.work
             case Status():
-                _append(self.statuses, fact.student.rpartition("_")[2], fact)
+                number = fact.student.rpartition("_")[2]
+                _append(self.statuses, number, fact)
+                if fact.uploader:
+                    self.participants.setdefault(fact.uploader, number)
             case Exported():
                 self.exports.append(fact)
             case Checks():

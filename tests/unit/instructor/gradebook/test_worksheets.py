@@ -87,6 +87,17 @@ def test_work_that_only_moodle_has_is_undecided_until_it_is_downloaded(classroom
 def test_a_download_from_before_the_submission_is_not_taken_for_it(classroom):
     download(classroom, ADA, THREE)
     assert fill(classroom, sheet(FRIDAY.replace("2026", "2096")))[0] == ""
+    classroom.grade("--roster", "sheet.csv")
+    assert kinds() == [ReasonKind.UNSEEN]
+
+
+def test_a_groups_newer_submission_is_noticed_without_a_roster(classroom):
+    download(classroom, "Red_2_assignsubmission_file/", THREE)
+    for status, marks in ((TUESDAY, ["3.00"] * 2), (FRIDAY, [""] * 2)):
+        text = Path(sheet(status, status)).read_text().replace("name,", "name,Group,")
+        Path("sheet.csv").write_text(text.replace(f",{SENT}", f",Red,{SENT}"))
+        assert fill(classroom, "sheet.csv") == marks
+    assert kinds() == [ReasonKind.UNSEEN]
 
 
 def test_a_removed_submission_is_undecided_until_the_instructor_decides(classroom):
