@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from labkit.practice.project.assignment import examine, judge_milestone
     from labkit.practice.raft.check import expect_raft
     from labkit.practice.scheduler.stages import expect_stage
+    from labkit.records.course.exercise_source import students_notebook
 
 __all__ = [
     "build_task",
@@ -23,6 +24,7 @@ __all__ = [
     "judge_milestone",
     "judge_task",
     "maybe_commit",
+    "students_notebook",
 ]
 
 _MODULES = {
@@ -35,6 +37,7 @@ _MODULES = {
     "judge_milestone": "labkit.practice.project.assignment",
     "judge_task": "labkit.practice.exam.assignment",
     "maybe_commit": "labkit.cluster.raft.commit",
+    "students_notebook": "labkit.records.course.exercise_source",
 }
 
 if not TYPE_CHECKING:

@@ -37,7 +37,6 @@ from labkit.grading.sandbox.interface import BaseLab, BaseLabFactory
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.report import format_points
 from labkit.lessons.checks.state.images import image_ids
-from labkit.records.course.notebook_file import read_notebook
 from labkit.records.labs.labs import lab_at
 
 _PULL_S = 300.0
@@ -262,7 +261,7 @@ def _reference(grader: Grader, self_check: SelfCheck) -> None:
         )
         return
     start = time.monotonic()
-    result = grader.run_notebook(read_notebook(grader.exercise.solution_path))
+    result = grader.run_notebook(grader.exercise.solution())
     self_check.seconds = time.monotonic() - start
     _need_report(result.report, result.reason)
     self_check.images = result.images

@@ -20,8 +20,10 @@ from labkit.grading.runner import Grader
 from labkit.grading.sandbox.lab import LabFactory
 from labkit.grading.sandbox.launcher import Zygote
 from labkit.grading.self_check import run_self_check
+from labkit.instructor.authoring.exercise.release import release_exercise
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.report import MIME_TYPE
+from tests.support.exercises import untouched
 from tests.support.learners.shops import use_shops
 
 from .conftest import ROOT, need_images, over_unix_sockets, remove_everything, with_tiers
@@ -31,7 +33,7 @@ EXERCISES = sorted(path.parent for path in (ROOT / "exercises").glob("*/checks.p
 SOLUTIONS = [folder / "solution.ipynb" for folder in EXERCISES]
 # The grader runs every exercise and solution, and tests/tools/rootless every solution in a kernel.
 SAMPLE = [folder for folder in EXERCISES if folder.name[:2] in ("02", "05", "09", "12", "16")]
-ALL = [*CHAPTERS, *SOLUTIONS, *(folder / f"{folder.name}.ipynb" for folder in EXERCISES)]
+ALL = [*CHAPTERS, *SOLUTIONS]
 
 namespaces = pytest.mark.namespaces
 
@@ -99,9 +101,9 @@ def test_a_chapter_runs_from_top_to_bottom(path: Path, lab: LabPaths, tmp_path: 
 def test_an_untouched_exercise_runs_and_reports_in_its_notebook(
     folder: Path, private_lab: LabPaths, tmp_path: Path
 ) -> None:
-    path = folder / f"{folder.name}.ipynb"
+    copy = release_exercise(Exercise.load(folder), tmp_path)
+    path = copy / f"{folder.name}.ipynb"
     need_images(private_lab, path)
-    copy = shutil.copytree(folder, tmp_path / folder.name)  # cells write files beside the notebook
     result = execute(path, tmp_path / "out.ipynb", engine="labkit", seed=7, cwd=copy)
     reports = [
         output["data"][MIME_TYPE]
@@ -135,7 +137,8 @@ def test_nbgrader_gets_points_that_no_other_notebook_earned(
 ) -> None:
     monkeypatch.setenv("NBGRADER_EXECUTION", "autograde")
     points = []
-    for path in (SOLUTIONS[0], EXERCISES[0] / f"{EXERCISES[0].name}.ipynb"):
+    handout = release_exercise(Exercise.load(EXERCISES[0]), tmp_path)
+    for path in (SOLUTIONS[0], handout / f"{handout.name}.ipynb"):
         result = execute(path, tmp_path / "out.ipynb", engine=None, seed=7, cwd=path.parent)
         check_cell = next(cell for cell in reversed(result.cells) if cell.source == "%check")
         results = [
@@ -199,7 +202,7 @@ def test_an_exercise_has_three_checks_or_more_with_hints_and_known_cells(folder:
 
 @pytest.mark.parametrize("folder", EXERCISES, ids=name)
 def test_an_exercise_locks_its_given_cells_and_ends_by_handing_in(folder: Path) -> None:
-    cells = json.loads((folder / f"{folder.name}.ipynb").read_text())["cells"]
+    cells = json.loads(untouched(folder))["cells"]
     assert "".join(cells[-1]["source"]) == "%handin"
     for metadata in (cell["metadata"] for cell in cells):
         is_open = metadata["nbgrader"]["solution"] or "parameters" in metadata.get("tags", ())

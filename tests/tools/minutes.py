@@ -20,6 +20,7 @@ from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.practice.project.files import files_of
 from labkit.records.course.course_config import PROJECT, load_course
 from labkit.records.course.course_directory import course_files
+from labkit.records.course.exercise_source import read_exercise_notebook, solved
 from labkit.records.course.files import chapter_document, chapter_path
 from labkit.records.course.markup import is_on_route, source_of
 from labkit.records.course.notebook_file import read_notebook
@@ -107,10 +108,10 @@ def part_estimates(lesson):
 
 def exercise_estimate(folder):
     """Return the estimate for an exercise without its optional levels."""
-    handout = read_notebook(folder / f"{folder.name}.ipynb")
+    handout = read_exercise_notebook(folder)
     given_lines = {line.strip() for cell in handout.code for line in cell.source.splitlines()}
     estimate, is_optional = Estimate(), False
-    for cell in read_notebook(folder / "solution.ipynb").cells:
+    for cell in solved(read_notebook(folder / "solution.ipynb")).cells:
         heading = None if cell.is_code else re.search(r"(?m)^## (.*)", cell.source)
         if heading:
             is_optional = "(optional)" in heading[1]

@@ -66,6 +66,7 @@ ALLOWED = {
         repeat._changed repeat._write restore._clear restore.write
         edited_files.keeping_file own_files.start_cell
     """,
+    "it first copies the files to a name that is free": "upgrade._convert upgrade._keep",
     "it writes to a pipe": "capture._relay_input",
     "it writes an archive in memory": "testbed_images.layer_of tar_files.repack",
     "it opens its own standard output": "driver.main worker.__init__",

@@ -21,7 +21,8 @@ from labkit.grading.submissions.file_kinds import is_litter
 from labkit.grading.submissions.receipt import PROGRESS_FILE, RECEIPT_FILE, Receipt
 from labkit.grading.submissions.students import holds_attempt
 from labkit.grading.submissions.uploads import EXERCISE_LIMITS, FileLimits, file_limits
-from labkit.lessons.checks.exercise import PLANTED, Exercise
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.fingerprint import PLANTED
 from labkit.lessons.copy.copy_seed import stored_seed
 from labkit.records.course.editions import HANDOUT
 from labkit.records.course.incident_files import INCIDENTS_FILE

@@ -286,7 +286,9 @@ class LabFactory(BaseLabFactory):
         return Plan(
             mountpoint=str(mountpoint),
             binds=binds,
-            copies=[[str(path), f"{cwd}/{path.name}"] for path in exercise.files],
+            copies=[
+                [str(path), f"{cwd}/{path.relative_to(exercise.folder)}"] for path in exercise.files
+            ],
             links=links,
             files=_files(),
             lab_env=lab_env,

@@ -38,6 +38,7 @@ def build_root(plan: Plan) -> None:
         _bind(source, root + target, readonly=readonly)
     os.makedirs(root + plan.cwd, exist_ok=True)
     for source, target in plan.copies:
+        os.makedirs(os.path.dirname(root + target), exist_ok=True)
         _copy_given(Path(source), Path(root + target))
     if plan.work:
         _copy_work(plan.work, root + plan.cwd)

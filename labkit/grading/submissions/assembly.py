@@ -35,7 +35,6 @@ from labkit.grading.submissions.uploads import Upload, file_limits, names_of, re
 from labkit.grading.submissions.variants import saved_variants
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.solution_calls import solution_call
-from labkit.records.course.given_files import OWN_FILES
 from labkit.records.course.notebook_file import Attachment, parse_notebook
 
 _TIMESTAMP = re.compile(rb"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:\.\d+)?( UTC)?")
@@ -116,7 +115,7 @@ def _with_files(
     discarded = tuple(path for path, upload in given.items() if _is_edited(path, upload, exercise))
     reasons = {beside[path].source: reason for path, reason in attached.left_out.items()}
     for path, upload in given.items():
-        if path not in OWN_FILES and not os.path.isfile(exercise.folder / path):
+        if not exercise.has_file(path):
             reasons[upload.source] = "the exercise takes no file of this name from a student"
     return replace(submission, attachments=attachments, doubts=doubts, discarded=discarded), reasons
 
@@ -134,7 +133,7 @@ def _possible_work(
     known = {candidate.source for candidate in candidates if is_recognised(candidate, exercise)}
     known |= {parent for upload in uploads for parent in upload.parents}
     for path, upload in _below(folder, uploads).items():
-        if path in _RECORDS or path in OWN_FILES or os.path.isfile(exercise.folder / path):
+        if path in _RECORDS or exercise.has_file(path):
             known.add(upload.source)
     return [
         upload

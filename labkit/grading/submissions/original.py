@@ -43,7 +43,7 @@ def _without_answers(exercise: Exercise, scratch: Path) -> Exercise:
         for cell in exercise.notebook.cells
         if cell.grade_id or cell.tags or not cell.is_code
     ]
-    notebook = folder / exercise.notebook_path.name
+    notebook = folder / exercise.notebook_name
     notebook.unlink(missing_ok=True)
     notebook.write_text(json.dumps({"cells": cells}), encoding="utf-8")
     return Exercise.load(folder)

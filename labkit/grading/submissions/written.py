@@ -17,7 +17,7 @@ from labkit.base.errors import InvalidParameter
 from labkit.grading.submissions.upgrade import upgrade_hand_in
 from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.incident_question import ANSWER_ID
-from labkit.records.course.notebook_file import Attachment, Cell, Notebook, read_notebook
+from labkit.records.course.notebook_file import Attachment, Cell, Notebook
 from labkit.records.course.pictures import DATA_URL
 
 _MAX_TEXT = 20_000
@@ -157,6 +157,6 @@ def written_solutions(exercise: Exercise) -> dict[str, str]:
     """
     if not written_questions(exercise.notebook) or not exercise.solution_path.is_file():
         return {}
-    answers = written_answers(exercise, read_notebook(exercise.solution_path))
+    answers = written_answers(exercise, exercise.solution())
     own = (answer for answer in answers if answer.text and answer.id != ANSWER_ID)
     return {answer.id: " ".join([answer.text, *answer.pictures]) for answer in own}

@@ -7,6 +7,7 @@ under the ownership rule, and its other given cells run only while its `names` a
 from __future__ import annotations
 
 import os
+import re
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -26,6 +27,12 @@ from labkit.records.course.course_location import exercise_files
 from labkit.records.course.editions import HANDOUT
 from labkit.records.course.exercise_mark import BEGIN_LINE, has_begin_line, is_exercise_notebook
 from labkit.records.course.exercise_settings import read_exercise_settings
+from labkit.records.course.exercise_source import (
+    SOLUTION_FILE,
+    exercise_file,
+    read_exercise_notebook,
+)
+from labkit.records.course.markup import without_marks
 from labkit.records.course.seed_cell import seed_in
 from labkit.records.grader_mode import is_nbgrader_running
 from labkit.records.labs.labs import is_enabled
@@ -36,6 +43,7 @@ if TYPE_CHECKING:
     from labkit.lessons.recording.exercise_recorder import ExerciseRecorder
 
 
+_MARKS_ABOVE_MAGIC = re.compile(r"(#\|.*\n)+%%")
 _JUDGING = ("%check", "%handin", "%rehearse")
 
 
@@ -45,7 +53,7 @@ def _exercise_here() -> Path | None:
         here = Path.cwd()
         for folder in (Path(os.getenv("LABKIT_EXERCISE", "")).absolute(), here):
             if (folder / "exercise.toml").is_file() or (
-                (folder / "checks.py").is_file() and (folder / f"{folder.name}.ipynb").is_file()
+                (folder / "checks.py").is_file() and exercise_file(folder).is_file()
             ):
                 return folder
         may_be_exercise = here.name[:2].isdecimal() or here.parent.name == "exercises"
@@ -85,7 +93,6 @@ class ExerciseSetup(Stage):
     def _read(self, folder: Path) -> None:
         from labkit.lessons.cells.lesson_entry import entry_of
         from labkit.lessons.recording import exercise_recorder
-        from labkit.records.course.notebook_file import read_notebook
 
         self._entry = entry_of(self._shell)
         self._entry.read_selection()
@@ -96,7 +103,7 @@ class ExerciseSetup(Stage):
         self._number = folder.name.partition("-")[0]
         try:
             self._settings = read_exercise_settings(folder)
-            cells = read_notebook(folder / f"{folder.name}.ipynb").cells
+            cells = read_exercise_notebook(folder).cells
         except LabkitError:
             return  # `%check` explains a damaged exercise
         for cell in cells:
@@ -157,7 +164,7 @@ class ExerciseSetup(Stage):
             # A Jupyter server has done this already, but VS Code opens the file itself.
             with suppress(LabkitError, OSError):  # the exercise works with any seed
                 self._has_drawn_seed |= adopt(recorder.path) is not None
-        self._entry.needs_copy = is_authors and recorder.path.name == "solution.ipynb"
+        self._entry.needs_copy = is_authors and recorder.path.name == SOLUTION_FILE
         self._entry.notebook = recorder.path
         self._entry.enter(f"exercise:{self._number}", own_lab=True)
         self._has_begun = True
@@ -249,6 +256,14 @@ class ExerciseSetup(Stage):
             self.recorder.uninstall()
         self._pipeline.remove(self.slot)
         self._acting.close()
+
+    def transform(self, lines: list[str]) -> list[str]:
+        """Remove a source's marks, which would hide a cell magic, or be written into its file."""
+        text = "".join(lines)
+        is_source = self.recorder is not None and self.recorder.path.name == SOLUTION_FILE
+        if is_source or _MARKS_ABOVE_MAGIC.match(text):  # papermill does not name its notebook
+            return without_marks(text).splitlines(keepends=True)
+        return lines
 
     def start_cell(self, cell: CellRun) -> None:
         if not self._given_ids:

@@ -1,4 +1,6 @@
-"""An exercise directory: NN-subject.ipynb, checks.py, solution.ipynb and optional exercise.toml.
+"""An exercise directory: solution.ipynb, checks.py and optional exercise.toml.
+
+A release has the students' notebook, NAME.ipynb, in place of solution.ipynb (exercise_source.py).
 
 exercise.toml:
 
@@ -7,7 +9,7 @@ exercise.toml:
     images = ["busybox"]         # must be present before a submission runs
     needs = ["memory", "pids"]   # what the machine must offer, or the exercise is not gradable
     lab = true                   # whether submissions get a lab (false: only answers are checked)
-    files = ["Dockerfile", "app"]  # the files and directories that students get
+    files = ["Dockerfile", "app"]  # what students get, besides files that the text links to
     editable = ["Dockerfile"]    # given files of which the student's version is graded
     files_only = false           # whether only those files count, and not the student's cells
     [packages]                   # what submissions may install: a command for each image
@@ -40,16 +42,22 @@ from typing import Any
 from labkit.base.dockerapi.quantities import parse_bytes
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.files.text_files import check_keys
-from labkit.base.files.trees import is_executable, paths_below
+from labkit.base.files.trees import is_executable
 from labkit.lessons.checks.checks import Check, load_checks
-from labkit.lessons.checks.fingerprint import graded_content, hint_texts, judged_by
+from labkit.lessons.checks.fingerprint import exercise_digest, graded_files, hint_texts, judged_by
 from labkit.lessons.checks.similarity import is_same_code
 from labkit.lessons.checks.upgrade import upgrade_settings
 from labkit.records.course.course_config import Course
 from labkit.records.course.course_directory import SOURCE, course_files
 from labkit.records.course.course_location import course_exercises, named_exercise
-from labkit.records.course.editions import HANDOUT, Editions, Handout, read_handouts
+from labkit.records.course.editions import Editions, Handout, read_handouts
 from labkit.records.course.exercise_settings import read_exercise_settings
+from labkit.records.course.exercise_source import (
+    SOLUTION_FILE,
+    exercise_file,
+    read_exercise_notebook,
+    solved,
+)
 from labkit.records.course.given_files import OWN_FILES, given_entries, given_files
 from labkit.records.course.incident_question import has_question, with_question
 from labkit.records.course.judged_by import JudgedBy
@@ -61,10 +69,6 @@ from labkit.records.course.notebook_file import (
     read_notebook,
 )
 
-PLANTED = "planted"
-"""The directory of an exercise with the wrong solutions that `labkit exercise validate` grades."""
-
-_CACHES = frozenset({"__pycache__", ".ipynb_checkpoints", ".git", ".DS_Store", HANDOUT})
 # The minimum length of a distinctive cell, and the share of such cells that must match.
 _DISTINCTIVE_LENGTH = 20
 _MIN_MATCH_RATIO = 0.3
@@ -181,15 +185,15 @@ class Exercise:
         if not folder.is_dir():
             raise InvalidParameter(
                 f"there is no exercise directory {folder.name}",
-                hint="give the directory that contains NAME.ipynb and checks.py",
+                hint="give the directory that contains solution.ipynb and checks.py",
             )
         table = read_exercise_settings(folder)
         check_keys(table, _KEYS, f"{folder.name}/exercise.toml")
         _check_types(table, f"{folder.name}/exercise.toml")
-        if not (folder / f"{folder.name}.ipynb").is_file():
+        if not exercise_file(folder).is_file():
             raise InvalidParameter(
-                f"{folder.name} has no notebook of its own name",
-                hint=f"the exercise is expected in {folder.name}/{folder.name}.ipynb",
+                f"{folder.name} has no notebook",
+                hint=f"expected {SOLUTION_FILE} in it, or in a release {folder.name}.ipynb",
             )
         table = upgrade_settings(table, folder)
         return cls(
@@ -209,12 +213,22 @@ class Exercise:
         )
 
     @property
+    def notebook_name(self) -> str:
+        """The name of the file that students get."""
+        return f"{self.name}.ipynb"
+
+    @property
     def notebook_path(self) -> Path:
-        return self.folder / f"{self.name}.ipynb"
+        """The file from which `notebook` is read. If that is the source, it has the answers."""
+        return exercise_file(self.folder)
 
     @property
     def solution_path(self) -> Path:
-        return self.folder / "solution.ipynb"
+        return self.folder / SOLUTION_FILE
+
+    def solution(self) -> Notebook:
+        """Return the solution without its marks. Raises InvalidParameter, also if there is none."""
+        return solved(read_notebook(self.solution_path))
 
     @property
     def max_score(self) -> float:
@@ -223,7 +237,7 @@ class Exercise:
     @cached_property
     def notebook(self) -> Notebook:
         """The notebook as students get it."""
-        notebook = public_notebook(read_notebook(self.notebook_path))
+        notebook = public_notebook(read_exercise_notebook(self.folder))
         return with_question(notebook, self.question_points)
 
     @property
@@ -239,15 +253,7 @@ class Exercise:
     @property
     def graded_files(self) -> list[Path]:
         """Return all the exercise's files, except planted solutions and tools' caches."""
-        # A given directory may be a link to one elsewhere, which `paths_below` does not enter.
-        linked = [p for p in self.given_files if not p.resolve().is_relative_to(self.folder)]
-        return [
-            path
-            for path in sorted({*paths_below(self.folder), *linked})
-            if path.is_file()
-            and (parts := path.relative_to(self.folder).parts)[0] != PLANTED
-            and _CACHES.isdisjoint(parts)
-        ]
+        return graded_files(self.folder, self.listed_files)
 
     @cached_property
     def executables(self) -> frozenset[str]:
@@ -258,11 +264,7 @@ class Exercise:
     @cached_property
     def digest(self) -> bytes:
         """Return a digest of what marks depend on in `graded_files`."""
-        digest = hashlib.sha256()
-        for path in self.graded_files:
-            name = path.relative_to(self.folder)
-            digest.update(bytes(name) + hashlib.sha256(graded_content(path)).digest())
-        return digest.digest()
+        return exercise_digest(self.folder, self.listed_files)
 
     @cached_property
     def judged_by(self) -> JudgedBy:
@@ -287,8 +289,14 @@ class Exercise:
         if os.path.isfile(target) and self.is_editable(path):
             return False
         return (
-            path in OWN_FILES or os.path.exists(target) or any(map(os.path.isfile, target.parents))
+            self.has_file(path)
+            or os.path.exists(target)
+            or any(map(os.path.isfile, target.parents))
         )
+
+    def has_file(self, path: str) -> bool:
+        """Return whether a relative path is a file of the exercise, or a name that it reserves."""
+        return path in (*OWN_FILES, self.notebook_name) or os.path.isfile(self.folder / path)
 
     def is_editable(self, path: str) -> bool:
         """Return whether the student's version of a given file is graded."""
@@ -299,10 +307,11 @@ class Exercise:
 
     def is_edited(self, path: str, data: bytes) -> bool:
         """Return whether `data` differs from the supporting file `path`, apart from line ends."""
-        if self.folder / path.partition("/")[0] not in self.files:
+        target = self.folder / path
+        if set(self.files).isdisjoint((target, *target.parents)):
             return False
         try:
-            given = (self.folder / path).read_bytes()
+            given = target.read_bytes()
         except OSError:
             return False
         return lines_digest(data) != lines_digest(given) and not self.was_handed_out(path, data)
@@ -445,7 +454,7 @@ class Exercise:
     @cached_property
     def _notebooks(self) -> list[Notebook]:
         editions = [self.notebook, *(handout.notebook for handout in self.handouts)]
-        original = read_notebook(self.notebook_path)
+        original = read_exercise_notebook(self.folder)
         if original.cells != self.notebook.cells:
             # The solution is a copy of the original, so its given cells may have hidden tests.
             cells = [
@@ -463,7 +472,7 @@ class Exercise:
             name = checks.parent.name
             if name != self.name:
                 with suppress(InvalidParameter):  # it may lack its notebook while it is written
-                    notebooks.append(read_notebook(checks.parent / f"{name}.ipynb"))
+                    notebooks.append(read_exercise_notebook(checks.parent))
         return frozenset(cell.normal for book in notebooks for cell in _distinctive_cells(book))
 
     def _is_chapter(self, submitted: Notebook) -> bool:
@@ -487,7 +496,7 @@ class Exercise:
         """Return the answer cells of each edition's solution, the current one last."""
         solutions = [handout.solution for handout in self.handouts]
         with suppress(InvalidParameter):  # the self-check reports a missing solution
-            solutions.append(read_notebook(self.solution_path))
+            solutions.append(self.solution())
         earlier = [code for edition in self.earlier_editions.values() for code in edition.solutions]
         return earlier + [self.own_code(solution) for solution in solutions]
 

@@ -15,25 +15,82 @@ from tokenize import TokenError
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.files.text_files import read_text
+from labkit.base.files.trees import paths_below
 from labkit.base.version import __version__
 from labkit.lessons.checks.checks import HIDDEN_POINTS, Check
 from labkit.lessons.checks.hidden_checks import without_checks
-from labkit.records.course.editions import Editions
+from labkit.records.course.editions import HANDOUT, Editions
+from labkit.records.course.exercise_source import (
+    BEFORE_CONVERSION,
+    CONVERSION_KEY,
+    SOLUTION_FILE,
+    exercise_file,
+)
+from labkit.records.course.given_files import given_files
 from labkit.records.course.incident_files import INCIDENTS_FILE, VARIANTS_TABLE, read_variant_lists
 from labkit.records.course.judged_by import JudgedBy
-from labkit.records.course.notebook_file import cells_as_stored
+from labkit.records.course.notebook_file import Notebook, notebook_as_stored
 from labkit.records.course.upgrade_imports import fingerprinted
 
 _NOT_FOR_MARKS = ("hint", "level", "optional")
+PLANTED = "planted"
+"""The directory of an exercise with the wrong answers that `labkit exercise validate` grades."""
+_UNGRADED = frozenset(
+    {"__pycache__", ".ipynb_checkpoints", ".git", ".DS_Store", HANDOUT, BEFORE_CONVERSION}
+)
+
+
+def graded_files(folder: Path, listed: Sequence[str] | None) -> list[Path]:
+    """Return all files of an exercise, except wrong answers, backups and tools' caches."""
+    # A given directory may be a link to one elsewhere, which `paths_below` does not enter.
+    linked = [p for p in given_files(folder, listed) if not p.resolve().is_relative_to(folder)]
+    return [
+        path
+        for path in sorted({*paths_below(folder), *linked})
+        if path.is_file()
+        and (parts := path.relative_to(folder).parts)[0] != PLANTED
+        and _UNGRADED.isdisjoint(parts)
+    ]
+
+
+def exercise_digest(folder: Path, listed: Sequence[str] | None) -> bytes:
+    """Return the digest of what marks depend on in `graded_files`, which is stored with them."""
+    hashes = {
+        path.relative_to(folder): hashlib.sha256(graded_content(path)).digest()
+        for path in graded_files(folder, listed)
+    }
+    # A release has no source, and a source that was never converted has no record.
+    with suppress(InvalidParameter, LookupError, TypeError, ValueError):
+        record = notebook_as_stored(folder / SOLUTION_FILE).document["metadata"][CONVERSION_KEY]
+        if record["source"] == hashes[Path(SOLUTION_FILE)].hex():
+            hashes |= {
+                Path(SOLUTION_FILE): bytes.fromhex(record["solution"]),
+                Path(f"{folder.name}.ipynb"): bytes.fromhex(record["students"]),
+            }
+    return hashlib.sha256(b"".join(bytes(name) + hashes[name] for name in sorted(hashes))).digest()
+
+
+def conversion_record(source: Notebook, students: Notebook, solution: Notebook) -> dict[str, str]:
+    """Return the hashes of an exercise's source, and of the two notebooks that it has replaced.
+
+    That changes its files, but no mark. So `exercise_digest` goes on using the earlier two hashes
+    until the author changes the source's code.
+    """
+    notebooks = {"source": source, "students": students, "solution": solution}
+    return {key: hashlib.sha256(notebook_content(n)).hexdigest() for key, n in notebooks.items()}
+
+
+def notebook_content(notebook: Notebook) -> bytes:
+    """Return the part of a notebook that can affect marks."""
+    facts = [(fingerprinted(c.source), c.grade_id, c.solution, c.tags) for c in notebook.code]
+    return ascii(facts).encode()
 
 
 def graded_content(path: Path) -> bytes:
     """Return the part of a file that can affect marks, for its exercise's digest."""
     with suppress(InvalidParameter):  # the self-check reports a damaged notebook
-        if _is_own(path, "solution.ipynb", f"{path.parent.name}.ipynb"):
-            cells = cells_as_stored(path)
-            facts = [(fingerprinted(c.source), c.grade_id, c.solution, c.tags) for c in cells]
-            return ascii(facts).encode()
+        if _is_own(path, SOLUTION_FILE, f"{path.parent.name}.ipynb"):
+            return notebook_content(notebook_as_stored(path))
     if _is_own(path, "exercise.toml"):
         # The lists of variants change only with the edition, which the notebook records. Leaving
         # them out keeps the marks valid that were given before exercise.toml had them.
@@ -100,7 +157,12 @@ def hint_texts(path: Path) -> list[str]:
 
 def _is_own(path: Path, *names: str) -> bool:
     """Return whether a file is an exercise's or an exam task's own, with one of these names."""
-    return path.name in names and path.with_name(f"{path.parent.name}.ipynb").is_file()
+    return path.name in names and _is_exercise(path.parent)
+
+
+def _is_exercise(folder: Path) -> bool:
+    path = exercise_file(folder)
+    return path.is_file() and (path.name != SOLUTION_FILE or (folder / "checks.py").is_file())
 
 
 def _parse_checks(path: Path) -> ast.Module:

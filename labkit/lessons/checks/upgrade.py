@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 from typing import Any
 
-from labkit.records.course.notebook_file import read_notebook
+from labkit.records.course.exercise_source import read_exercise_notebook
 
 _RUNS_REGISTRY = re.compile(r"""\bsample\(["']release["']\)|\bincident +registries\b""")
 
@@ -18,7 +18,7 @@ def upgrade_settings(table: dict[str, Any], folder: Path) -> dict[str, Any]:
     """
     images = [*table.get("images", ()), *table.get("packages", ())]
     if "registry:2" in images:
-        cells = read_notebook(folder / f"{folder.name}.ipynb").code
+        cells = read_exercise_notebook(folder).code
         if any(_RUNS_REGISTRY.search(cell.source) for cell in cells):
             return {**table, "images": [*images, "registry:3"]}
     return table

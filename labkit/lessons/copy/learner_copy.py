@@ -72,6 +72,7 @@ from labkit.records.course.course_copy import MARK, STATE, current_copy
 from labkit.records.course.course_directory import course_of, is_course
 from labkit.records.course.editions import edition_folder
 from labkit.records.course.exercise_settings import read_exercise_settings
+from labkit.records.course.exercise_source import exercise_file, read_for_students
 from labkit.records.course.given_files import given_files
 from labkit.records.course.links import (
     AGENTS,
@@ -229,7 +230,7 @@ def _start_on_default_route(course: Course) -> None:
 
 def _learners_edition(name: str, path: Path, navigation: Navigation) -> dict[str, Any]:
     """Return a notebook as it is handed out: without answers, and with its route's links."""
-    document = public_document(read_document(path))
+    document = public_document(read_for_students(path))
     if name.startswith("exercises/"):
         return document
     document = navigation.without_other_routes(document)
@@ -267,7 +268,8 @@ def given_cells(folder: Path, name: str) -> list[dict[str, Any]]:
     original = notebooks_of(course).get(name)
     if original is None:
         return []
-    original = edition_folder(original.parent, folder / name) / original.name
+    if name.startswith("exercises/"):
+        original = exercise_file(edition_folder(original.parent, folder / name))
     with answers_of_copy(folder):
         document = _learners_edition(name, original, Navigation(course, chosen_route()))
     given = read_manifest(folder).notebooks.get(name, {})

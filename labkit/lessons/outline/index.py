@@ -10,6 +10,7 @@ from labkit.base.errors import InvalidParameter
 from labkit.lessons.outline.lesson import Lesson, read_lesson
 from labkit.records.course.course_config import Course, load_course
 from labkit.records.course.exercise_settings import read_exercise_settings
+from labkit.records.course.exercise_source import exercise_file
 from labkit.records.course.markup import source_of
 from labkit.records.course.notebook_file import read_document
 
@@ -52,7 +53,7 @@ def _read_lesson(chapter: ChapterInfo, _version: tuple[int, int]) -> Lesson:
 
 def exercise_title(folder: Path) -> str:
     """Return the heading of an exercise's notebook."""
-    opening = _opening(folder / f"{folder.name}.ipynb")
+    opening = _opening(exercise_file(folder))
     return opening[0] if opening else folder.name
 
 

@@ -126,7 +126,6 @@ def exercise_files(name: str, topic: str, count: int) -> dict[str, str]:
     """Return the files of an exercise."""
     solution = _SOLUTION.format(topic=topic, count=count)
     return {
-        f"{name}.ipynb": _notebook(name, topic, count, "# YOUR CODE HERE"),
         "solution.ipynb": _notebook(name, topic, count, solution),
         "checks.py": _CHECKS.format(topic=topic, count=count),
         "exercise.toml": _SETTINGS.format(topic=topic, minutes=15 * count),

@@ -34,6 +34,7 @@ from labkit.practice.exam.definition import EXAM_FILE, TASKS
 from labkit.practice.exam.supervised import INSTRUCTIONS, checked_minutes, variant
 from labkit.practice.exam.task_points import task_verdicts
 from labkit.records.course.answers import record
+from labkit.records.course.exercise_source import BEFORE_CONVERSION, SOLUTION_FILE
 from labkit.records.course.notebook_file import notebook_cell, notebook_text
 
 _POINTS = 10
@@ -46,6 +47,7 @@ _UNFIT = {
     "kube-find-allocatable": "its answer depends on the machine",
     "kube-ingress-path": _NO_PROXY,
 }
+_DRILL_WORK = "_drill.repair()\n#| starter: # the recorded work"
 _CHECKS = '''\
 """The check of a drill in an exam. The student's seed selects the kind and the names."""
 
@@ -132,14 +134,13 @@ def _write_drill(folder: Path, kinds: list[str]) -> None:
     build = "from labkit.exercises import build_task, collect_files\n\n"
     build += f"_drill = build_task(seed, {kinds!r})"
     folder.mkdir(parents=True)
-    for name, work in ((folder.name, "# the recorded work"), ("solution", "_drill.repair()")):
-        cells = [
-            notebook_cell("code", "parameters", "seed = 0"),
-            notebook_cell("code", "drill-build", build),
-            notebook_cell("code", "drill-work", work, is_solution=True),
-            notebook_cell("code", "drill-files", "collect_files(_drill)"),
-        ]
-        (folder / f"{name}.ipynb").write_text(notebook_text(cells), encoding="utf-8")
+    cells = [
+        notebook_cell("code", "parameters", "seed = 0"),
+        notebook_cell("code", "drill-build", build),
+        notebook_cell("code", "drill-work", _DRILL_WORK, is_solution=True),
+        notebook_cell("code", "drill-files", "collect_files(_drill)"),
+    ]
+    (folder / SOLUTION_FILE).write_text(notebook_text(cells), encoding="utf-8")
     (folder / "checks.py").write_text(_CHECKS.format(points=_POINTS, kinds=kinds), encoding="utf-8")
     (folder / "exercise.toml").write_text(_SETTINGS, encoding="utf-8")
 
@@ -154,8 +155,10 @@ def _write_task(call: Call, task: str, folder: Path) -> dict[str, Any]:
     exercise = _load_exercise(task)
     if folder.resolve().is_relative_to(exercise.folder):
         raise InvalidParameter(f"cannot write the exam into {task}", hint="name another directory")
-    shutil.copytree(exercise.folder, folder, ignore=shutil.ignore_patterns("__pycache__", ".git"))
-    (folder / exercise.notebook_path.name).rename(folder / f"{folder.name}.ipynb")
+    ignored = shutil.ignore_patterns("__pycache__", ".git", BEFORE_CONVERSION)
+    shutil.copytree(exercise.folder, folder, ignore=ignored)
+    if (handout := folder / exercise.notebook_name).exists():
+        handout.rename(folder / f"{folder.name}.ipynb")
     points = exercise.max_score + sum(q.points for q in written_questions(exercise.notebook))
     say(call, f"{folder.name}: a copy of {exercise.name}, {points:g} points")
     if notebook_seed(exercise.notebook) is None:

@@ -21,6 +21,7 @@ from labkit.practice.project.milestones import LIMITS, MILESTONES, Milestone
 from labkit.practice.project.runner import is_lab_disposable
 from labkit.records.course.judged_by import is_added_since
 from labkit.records.course.notebook_file import notebook_cell, notebook_text
+from labkit.records.course.private_content import INSTRUCTOR_TAG
 
 _INTRODUCTION = """\
 # Project, milestone {number}: {title}
@@ -123,9 +124,8 @@ def write_exercise(milestone: Milestone, directory: Path) -> None:
         notebook_cell("code", "handin", "%handin"),
     ]
     reference = _SOLUTION.format(files=files_after(milestone.number))
-    solution = notebook_cell("code", "reference", reference, is_solution=True)
+    solution = notebook_cell("code", "reference", reference, is_solution=True, tag=INSTRUCTOR_TAG)
     texts = {
-        f"{directory.name}.ipynb": notebook_text([intro, *given]),
         "solution.ipynb": notebook_text([intro, solution, *given]),
         "checks.py": _CHECKS.format(**values),
         "exercise.toml": _SETTINGS.format(

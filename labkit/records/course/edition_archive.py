@@ -42,10 +42,15 @@ def _opened(archive: Path) -> Iterator[zipfile.ZipFile]:
         ) from error
 
 
+def packed_names(archive: Path) -> list[str]:
+    """Return the paths of the files in an archive. Raises InvalidParameter."""
+    with _opened(archive) as opened:
+        return opened.namelist()
+
+
 def packed_exercises(archive: Path) -> list[str]:
     """Return the names of the exercises in an archive. Raises InvalidParameter."""
-    with _opened(archive) as opened:
-        paths = [name.partition("/") for name in opened.namelist()]
+    paths = [name.partition("/") for name in packed_names(archive)]
     return [exercise for exercise, _, file in paths if file == "checks.py"]
 
 

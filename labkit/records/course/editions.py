@@ -30,12 +30,25 @@ from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.records.course.edition_archive import (
     ORIGIN_LINK,
     packed_exercises,
+    packed_names,
     read_packed,
     unpacked,
 )
+from labkit.records.course.exercise_source import (
+    SOLUTION_FILE,
+    exercise_file,
+    read_exercise_notebook,
+    without_answers,
+)
 from labkit.records.course.incident_files import parse_variant_lists
 from labkit.records.course.judged_by import EDITION_LINE, recorded_edition
-from labkit.records.course.notebook_file import Notebook, parse_notebook, read_notebook
+from labkit.records.course.notebook_file import (
+    Notebook,
+    as_notebook,
+    parse_document,
+    parse_notebook,
+    read_notebook,
+)
 
 EDITIONS_DIRECTORY = "earlier-editions"
 EDITIONS_FILE = "earlier-editions.json"
@@ -134,11 +147,12 @@ class Editions:
     def _notebooks(self) -> dict[str, Notebook]:
         notebooks = {}
         for edition, place in {"": self.root / self._name, **self.earlier}.items():
-            path = place / f"{self._name}.ipynb"
             if _is_archive(place):
-                notebooks[edition] = parse_notebook(read_packed(place, f"{self._name}/{path.name}"))
+                notebooks[edition] = _packed_notebook(place, self._name)
+            elif exercise_file(place).exists():
+                notebooks[edition] = read_exercise_notebook(place)
             else:
-                notebooks[edition] = read_notebook(path) if path.exists() else Notebook((), {})
+                notebooks[edition] = Notebook((), {})
         return notebooks
 
     @cached_property
@@ -158,6 +172,13 @@ def edition_folder(folder: Path, notebook: Path) -> Path:
             if edition := editions.of(read_notebook(notebook.resolve())):
                 return editions.folder(edition)
     return folder
+
+
+def _packed_notebook(archive: Path, exercise: str) -> Notebook:
+    if (handout := f"{exercise}/{exercise}.ipynb") in packed_names(archive):
+        return parse_notebook(read_packed(archive, handout))
+    source = parse_document(read_packed(archive, f"{exercise}/{SOLUTION_FILE}"))
+    return as_notebook(without_answers(source))
 
 
 def _is_archive(path: Path) -> bool:

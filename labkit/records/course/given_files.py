@@ -1,11 +1,21 @@
-"""The selection of the files that students get with an exercise's notebook and visible checks."""
+"""The selection of the files that students get with an exercise's notebook and visible checks.
+
+As with a course's other files, students get what is listed or linked to, and nothing because it
+lies in the directory.
+"""
 
 from __future__ import annotations
 
+import os
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from fnmatch import fnmatchcase
 from pathlib import Path
+
+from labkit.base.errors import InvalidParameter
+from labkit.records.course.exercise_source import exercise_file
+from labkit.records.course.links import links_in
 
 OWN_FILES = frozenset({"checks.py", "solution.ipynb", "exercise.toml", "README.md", "planted"})
 _LEFTOVER = re.compile(
@@ -18,23 +28,51 @@ _PRIVATE = re.compile(
 
 
 def given_entries(folder: Path, listed: Sequence[str] | None) -> list[Path]:
-    """Return the files and directories in `folder` that match a pattern in `listed`.
+    """Return the files and directories that are `listed`, and the files that the text links to.
 
-    The list is optional. Without one, everything is given that does not look private.
+    Releases up to 0.11 gave everything that did not look private if there was no list. Their
+    students' work needs those files in the grader, but no new release has any: see `unlisted`.
     """
-    if listed is not None:
-        listed = [pattern.rstrip("/") for pattern in listed]
+    entries = listed_entries(folder, ["*"] if listed is None else listed)
+    linked = {path for path in _linked(folder) if set(entries).isdisjoint((path, *path.parents))}
+    return sorted([*entries, *linked])
+
+
+def unlisted(folder: Path, listed: Sequence[str] | None) -> list[Path]:
+    """Return the files and directories that students could get, but that nothing selects."""
+    chosen = set(given_files(folder, listed or ()))
+    others = {path for path in given_files(folder, None) if path not in chosen}
+    return sorted({folder / path.relative_to(folder).parts[0] for path in others})
+
+
+def _linked(folder: Path) -> Iterator[Path]:
+    with suppress(InvalidParameter):  # loading the exercise reports a damaged notebook
+        for name in links_in("", exercise_file(folder)):
+            parts = name.split("/")
+            is_private = any(not part or part[0] == "." or _looks_private(part) for part in parts)
+            is_own = parts[0] in OWN_FILES and name != "README.md"
+            if not (is_private or is_own) and os.path.isfile(folder / name):
+                yield folder / name
+
+
+def _looks_private(name: str) -> bool:
+    return bool(_LEFTOVER.fullmatch(name) or _PRIVATE.fullmatch(name))
+
+
+def listed_entries(folder: Path, listed: Sequence[str]) -> list[Path]:
+    """Return the files and directories in `folder` that match a pattern in `listed`."""
+    listed = [pattern.rstrip("/") for pattern in listed]
     entries = []
     for path in sorted(folder.iterdir()):
         name = path.name
-        if listed is not None and name in listed:
+        if name in listed:
             is_given = not name.endswith(".ipynb")
-        elif listed is None or any(fnmatchcase(name, pattern) for pattern in listed):
+        elif any(fnmatchcase(name, pattern) for pattern in listed):
             is_tools = name.startswith(".") and path.is_dir()
-            is_given = not (is_tools or _LEFTOVER.fullmatch(name) or _PRIVATE.fullmatch(name))
+            is_given = not (is_tools or _looks_private(name))
         else:
             is_given = False
-        is_listed_readme = name == "README.md" and name in (listed or ())
+        is_listed_readme = name == "README.md" and name in listed
         if is_listed_readme or (is_given and name not in OWN_FILES):
             entries.append(path)
     return entries

@@ -12,10 +12,9 @@ from urllib.parse import unquote
 from labkit.base.files.text_files import read_text
 from labkit.records.course.course_config import Course
 from labkit.records.course.course_directory import builtin_course
+from labkit.records.course.exercise_source import exercise_file, prose_for_students
 from labkit.records.course.markdown import link_addresses
-from labkit.records.course.markup import source_of
-from labkit.records.course.notebook_file import read_document
-from labkit.records.course.private_content import public_document, public_markdown
+from labkit.records.course.private_content import public_markdown
 
 AGENTS = "AGENTS.md"
 """The file in which coding assistants look for instructions."""
@@ -39,16 +38,18 @@ def _target(address: str, page: str) -> str:
 
 def links_in(page: str, file: Path) -> Iterator[str]:
     """Yield the paths in the course that students see links to, if `file` is at the path `page`."""
-    texts = []
     if file.suffix == ".md":
-        texts = [public_markdown(read_text(file))]
+        yield from links_of_text(page, public_markdown(read_text(file)))
     elif file.suffix == ".ipynb":
-        cells = public_document(read_document(file))["cells"]
-        texts = [source_of(cell) for cell in cells if cell["cell_type"] == "markdown"]
-    for text in texts:
-        for address in link_addresses(text):
-            if target := _target(address, page):
-                yield target
+        for text in prose_for_students(file):
+            yield from links_of_text(page, text)
+
+
+def links_of_text(page: str, text: str) -> Iterator[str]:
+    """Yield the paths in the course that a Markdown text on `page` links to."""
+    for address in link_addresses(text):
+        if target := _target(address, page):
+            yield target
 
 
 def without_links_outside(
@@ -65,10 +66,13 @@ def without_links_outside(
 
 
 def notebooks_of(course: Course) -> dict[str, Path]:
-    """Return the notebooks of chapters and exercises, by their paths in a student's copy."""
+    """Return the notebooks of chapters and exercises, by their paths in a student's copy.
+
+    An exercise's file may be its source, which has the answers: see `read_for_students`.
+    """
     notebooks = {f"notebooks/{path.name}": path for path in course.chapters.values()}
     for name, folder in course.exercises.items():
-        notebooks[f"exercises/{name}/{name}.ipynb"] = folder / f"{name}.ipynb"
+        notebooks[f"exercises/{name}/{name}.ipynb"] = exercise_file(folder)
     return notebooks
 
 

@@ -107,12 +107,12 @@ def read_notebook(path: Path) -> Notebook:
 
 def parse_notebook(data: bytes) -> Notebook:
     """Parse a notebook file's content (format 4, or format 3 with worksheets)."""
-    return _notebook(_upgraded(_decode(data)))
+    return as_notebook(_upgraded(_decode(data)))
 
 
-def cells_as_stored(path: Path) -> tuple[Cell, ...]:
-    """Return a notebook's code cells without upgrading them. Raises InvalidParameter."""
-    return _notebook(_decode(read_file(path))).code
+def notebook_as_stored(path: Path) -> Notebook:
+    """Return a notebook without upgrading its imports. Raises InvalidParameter."""
+    return as_notebook(_decode(read_file(path)))
 
 
 def _upgraded(document: dict[str, Any]) -> dict[str, Any]:
@@ -125,7 +125,8 @@ def _upgraded(document: dict[str, Any]) -> dict[str, Any]:
     return document
 
 
-def _notebook(document: dict[str, Any]) -> Notebook:
+def as_notebook(document: dict[str, Any]) -> Notebook:
+    """Return the cells of a notebook's JSON. Raises InvalidParameter if it has none."""
     try:
         document = replace_surrogates(document)
     except RecursionError:
@@ -138,7 +139,7 @@ def _notebook(document: dict[str, Any]) -> Notebook:
     if not isinstance(raw, list):
         raise InvalidParameter(_NO_CELLS)
     return Notebook(
-        tuple(_cell(raw_cell) for raw_cell in raw if isinstance(raw_cell, dict)), document
+        tuple(parse_cell(raw_cell) for raw_cell in raw if isinstance(raw_cell, dict)), document
     )
 
 
@@ -147,7 +148,7 @@ def public_notebook(notebook: Notebook) -> Notebook:
     if "cells" not in notebook.document:  # format 3
         return notebook
     document = public_document(_checked(notebook.document))
-    return Notebook(tuple(map(_cell, document["cells"])), document)
+    return Notebook(tuple(map(parse_cell, document["cells"])), document)
 
 
 def read_document(path: Path) -> dict[str, Any]:
@@ -228,7 +229,8 @@ def _decode(data: bytes) -> dict[str, Any]:
     return document
 
 
-def _cell(raw: dict[str, Any]) -> Cell:
+def parse_cell(raw: Mapping[str, Any]) -> Cell:
+    """Return the role and the text of a cell's JSON."""
     source = raw.get("source", raw.get("input", ""))
     if isinstance(source, list):
         source = "".join(part for part in source if isinstance(part, str))
@@ -281,7 +283,7 @@ def notebook_text(cells: list[dict[str, Any]]) -> str:
 
 
 def notebook_cell(
-    kind: str, grade_id: str, source: str, *, is_solution: bool = False
+    kind: str, grade_id: str, source: str, *, is_solution: bool = False, tag: str = ""
 ) -> dict[str, Any]:
     """Return a cell with nbgrader's metadata. Unless it is a solution, it is given."""
     nbgrader = {
@@ -292,7 +294,8 @@ def notebook_cell(
         "solution": is_solution,
         "task": False,
     }
-    tags = {"tags": ["parameters"]} if grade_id == "parameters" else {}
+    tag = "parameters" if grade_id == "parameters" else tag
+    tags = {"tags": [tag]} if tag else {}
     return {
         "cell_type": kind,
         "id": grade_id,

@@ -39,7 +39,7 @@ def public_markdown(text: str) -> str:
 
 def public_document(document: Mapping[str, Any]) -> dict[str, Any]:
     """Return a notebook as students may have it, apart from its outputs."""
-    cells = [_public_cell(cell) for cell in document["cells"] if not is_for_instructors(cell)]
+    cells = [public_cell(cell) for cell in document["cells"] if not is_for_instructors(cell)]
     return {**document, "cells": cells, "metadata": _metadata(document, _NOTEBOOK_METADATA)}
 
 
@@ -47,7 +47,8 @@ def _metadata(owner: Mapping[str, Any], keys: tuple[str, ...]) -> dict[str, Any]
     return {key: value for key, value in (owner.get("metadata") or {}).items() if key in keys}
 
 
-def _public_cell(cell: Mapping[str, Any]) -> dict[str, Any]:
+def public_cell(cell: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a cell without its private regions, and without other tools' metadata."""
     public = {**cell, "metadata": _metadata(cell, _CELL_METADATA)}
     original = source_of(cell)
     if cell["cell_type"] == "markdown":
@@ -74,6 +75,11 @@ def _without_regions(text: str, placeholder: str) -> str:
         elif edge == "END" and kind == region:
             position, region = match.end(), ""
     return public if region else public + text[position:]
+
+
+def has_solution_region(text: str) -> bool:
+    """Return whether a text marks its answer as nbgrader does."""
+    return any(kind.upper() == "SOLUTION" for _, _, kind in _DELIMITER.findall(text))
 
 
 def check_regions(text: str, place: str) -> None:

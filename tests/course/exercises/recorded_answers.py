@@ -18,6 +18,8 @@ from pathlib import Path
 import pytest
 from nbformat.v4 import new_code_cell
 
+from tests.support.exercises import solution_text
+
 ROOT = Path(__file__).resolve().parents[3]
 SEED = 0
 """The seed of the solutions, and so of every answer."""
@@ -46,7 +48,7 @@ def _is_left_out(grade_id: str, answer: dict) -> bool:
 
 
 def notebook_of(number: str, answer: dict) -> dict:
-    document = json.loads((exercise_directory(number) / "solution.ipynb").read_text())
+    document = json.loads(solution_text(exercise_directory(number)))
     cells, pairs = dict(answer.get("cells", {})), answer.get("replace", [])
     unused = {old for old, _ in pairs}
     originals, document["cells"] = document["cells"], []

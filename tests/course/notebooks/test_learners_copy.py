@@ -73,7 +73,7 @@ def test_a_part_starts_although_the_chapter_selected_a_node_that_is_gone(kernel,
 
 @pytest.mark.clean_home
 def test_the_setup_of_exercise_07_keeps_finished_work(lab, kernel):
-    path = course_files() / "exercises/07-volumes/07-volumes.ipynb"
+    path = course_files() / "exercises/07-volumes/solution.ipynb"
     [setup] = [source for source in cells(path.parent, path.stem) if "exercise=07" in source]
     kernel.run("%load_ext labkit\nseed = 0")
     kernel.run("%docker create --name ledger -v ledger-data:/var/ledger busybox")

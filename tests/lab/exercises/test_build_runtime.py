@@ -21,6 +21,7 @@ from labkit.records.course.notebook_file import read_notebook
 from labkit.views.namespaces.picture import picture
 from tests.lab.conftest import ROOT, Lab, private_lab
 from tests.lab.daemon.labkitd.test_learner_programs import program_cgroups, world_of
+from tests.support.exercises import untouched
 
 EXERCISE = ROOT / "exercises/build-runtime"
 STAGES = {definition.stage: definition for definition in load_checks(EXERCISE)}
@@ -194,7 +195,7 @@ def test_the_given_file_runs_only_on_a_testbed() -> None:
 
 
 def test_the_source_files_that_the_notebook_names_exist() -> None:
-    text = (EXERCISE / "build-runtime.ipynb").read_text()
+    text = untouched(EXERCISE).decode()
     paths = re.findall(r"`((?:labkit|native)/[\w/.]+)`", text)
     assert paths
     assert [path for path in paths if not (ROOT / path).is_file()] == []

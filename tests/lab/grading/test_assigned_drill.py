@@ -11,6 +11,7 @@ from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills.assignment import exercise_files
 from labkit.practice.drills.drill import choose_drill
 from labkit.records.course.notebook_file import Attachment, parse_notebook
+from tests.support.exercises import untouched
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.busybox, pytest.mark.id_range]
 
@@ -38,7 +39,7 @@ def test_a_repaired_file_earns_the_points_however_it_was_edited(
         work = f"assert open('{directory}/{name}').read() == {broken[name]!r}\n" + work
         edit = f"open('{directory}/{name}', 'w').write({repaired[name]!r})"
         work = work.replace("\n", f"\n!sed -i '' {directory}/{name}\n{edit}\n")
-    document = json.loads(exercise.notebook_path.read_text())
+    document = json.loads(untouched(exercise.folder))
     next(cell for cell in document["cells"] if cell["id"] == "repair")["source"] = work
     data = json.dumps(document).encode()
     files = tuple(Attachment(f"{directory}/{n}", text.encode()) for n, text in repaired.items())

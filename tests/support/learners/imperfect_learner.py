@@ -33,6 +33,7 @@ from labkit.practice.drills.drill import choose_drill
 from labkit.records.course.course_config import load_course
 from labkit.records.course.markup import BLANK, source_of
 from tests.course.conftest import ROOT, clients, temporary_lab
+from tests.support.exercises import solution_text
 from tests.support.seed import with_copy_seed
 
 from .kernel import Kernel
@@ -284,7 +285,7 @@ class Route:
 
 def fill_in(path):
     """Save an exercise with the reference answers, and return its code cells."""
-    solution = json.loads((ROOT / "exercises" / path.stem / "solution.ipynb").read_text("utf-8"))
+    solution = json.loads(solution_text(ROOT / "exercises" / path.stem))
     answers = {
         marks["grade_id"]: cell["source"]
         for cell in solution["cells"]

@@ -8,6 +8,7 @@ import nbformat
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.incident import drill_of
 from labkit.practice.drills.incident_solution import evidence_cells, repair_cells
+from tests.support.exercises import solution_text
 
 _PROGRAMS = {"compose": "docker compose", "host": "labkit host", "lab": "labkit"}
 _INCIDENT = re.compile(r"%lab drill incident (\S+)")
@@ -55,7 +56,7 @@ def as_command(source):
 def steps_of(folder, seed):
     """Return the steps from the top of an exercise down to its last Check."""
     steps, drill = [], None
-    for cell in nbformat.read(folder / "solution.ipynb", 4).cells:
+    for cell in nbformat.reads(solution_text(folder), 4).cells:
         if cell.cell_type != "code" or cell.source.startswith(("%check", "%hint", "%handin")):
             continue
         if not cell.metadata.get("nbgrader", {}).get("solution"):

@@ -20,6 +20,7 @@ from labkit.lessons.checks.report import MIME_TYPE
 from labkit.lessons.recording.command_line import CommandLine
 from labkit.records.labs.labs import all_labs
 from tests.course.conftest import ROOT
+from tests.support.exercises import solution_text
 
 from .imperfect_learner import open_notebook
 
@@ -88,8 +89,8 @@ class TerminalStudent:
 
     def solve(self, *, in_cells=False):
         """Give the model answers, and return Check's report."""
-        solution = ROOT / "exercises" / self.path.stem / "solution.ipynb"
-        for cell in nbformat.read(solution, 4).cells:
+        solution = solution_text(ROOT / "exercises" / self.path.stem)
+        for cell in nbformat.reads(solution, 4).cells:
             if cell.cell_type != "code" or cell.source.startswith(("%check", "%handin")):
                 continue
             if not cell.metadata.get("nbgrader", {}).get("solution"):

@@ -20,6 +20,7 @@ from labkit.lessons.copy.origin import install_source
 from labkit.records.course.course_config import load_course
 from labkit.records.course.course_location import exercise_files
 from labkit.records.course.editions import EDITIONS_DIRECTORY, Editions, read_handouts
+from labkit.records.course.exercise_source import read_exercise_notebook
 from labkit.records.course.notebook_file import Cell, Notebook, read_notebook
 from tests.lab.grading import tiny
 from tests.unit.grading.fake_labs import FakeLabs
@@ -178,7 +179,7 @@ def damaged(notebook):
 
 @pytest.mark.parametrize("folder", exercise_files(), ids=lambda folder: folder.name)
 def test_the_courses_editions_are_told_apart(folder):
-    editions, current = Editions(folder), read_notebook(folder / f"{folder.name}.ipynb")
+    editions, current = Editions(folder), read_exercise_notebook(folder)
     solution = read_notebook(folder / "solution.ipynb")
     for notebook in (*damaged(current), *damaged(solution), Notebook(solution.code, {})):
         assert editions.of(notebook) == ""

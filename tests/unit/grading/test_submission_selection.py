@@ -16,6 +16,7 @@ from labkit.grading.submissions.discovery import find_submissions
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.records.course.course_directory import course_files
+from tests.support.exercises import untouched
 
 pytestmark = pytest.mark.long
 
@@ -35,7 +36,7 @@ def exercise() -> Exercise:
 
 def solved(folder: Path, code: str = "mine = 1") -> bytes:
     """The exercise of this folder with `code` in its solution cells."""
-    document = json.loads((folder / f"{folder.name}.ipynb").read_bytes())
+    document = json.loads(untouched(folder))
     for cell in document["cells"]:
         if cell["metadata"]["nbgrader"]["solution"]:
             cell["source"] = code
@@ -113,7 +114,7 @@ def test_a_chapter_of_the_same_name_is_not_the_exercise(tmp_path: Path, exercise
 
 def test_a_newer_untouched_copy_does_not_replace_work(tmp_path: Path, exercise: Exercise) -> None:
     put(tmp_path / "ann" / NAME / f"{NAME}.ipynb", solved(exercise.folder), day=1)
-    put(tmp_path / "ann" / NAME / f"{NAME} (1).ipynb", exercise.notebook_path.read_bytes(), day=2)
+    put(tmp_path / "ann" / NAME / f"{NAME} (1).ipynb", untouched(exercise.folder), day=2)
     assert only(tmp_path, exercise).attempt == f"1 of 2 ({NAME}.ipynb)"
 
 
@@ -128,11 +129,11 @@ def test_a_learners_copy_of_the_course_can_be_handed_in(tmp_path: Path, folder: 
     copy_course(tmp_path / "ann")
     path = f"exercises/{folder.name}/{folder.name}.ipynb"
     exercise = Exercise.load(folder)
-    untouched = only(tmp_path, exercise)
-    assert untouched.label == f"ann/{path}"
-    assert untouched.notebook is not None
-    assert untouched.doubts == ()
-    assert exercise.is_blank(untouched.notebook)
+    blank = only(tmp_path, exercise)
+    assert blank.label == f"ann/{path}"
+    assert blank.notebook is not None
+    assert blank.doubts == ()
+    assert exercise.is_blank(blank.notebook)
     put(tmp_path / "ann" / path, solved(folder), day=1)  # older than all the rest
     assert b"mine = 1" in only(tmp_path, exercise).data
 
@@ -149,9 +150,9 @@ def test_a_clone_of_everything_can_be_handed_in(tmp_path: Path, exercise: Exerci
 def test_an_ambiguous_submission_is_graded_and_flagged(tmp_path: Path, exercise: Exercise) -> None:
     bare = {"cells": [{"cell_type": "code", "metadata": {}, "source": "x = 1"}]}
     put(tmp_path / "ann" / f"{NAME}.ipynb", json.dumps(bare).encode(), day=1)
-    put(tmp_path / "ben" / f"{NAME}.ipynb", exercise.notebook_path.read_bytes(), day=1)
+    put(tmp_path / "ben" / f"{NAME}.ipynb", untouched(exercise.folder), day=1)
     put(tmp_path / "ben" / f"{NAME} (1).ipynb", b"", day=2)
-    put(tmp_path / "cat" / f"{NAME}.ipynb", exercise.notebook_path.read_bytes(), day=1)
+    put(tmp_path / "cat" / f"{NAME}.ipynb", untouched(exercise.folder), day=1)
     put(tmp_path / "cat" / "solution.ipynb", solved(exercise.folder), day=1)
     put(tmp_path / "dan" / f"{NAME}.ipynb", solved(exercise.folder), day=1)
     put(tmp_path / "dan" / "other.ipynb", solved(exercise.folder, "x = 2"), day=2)

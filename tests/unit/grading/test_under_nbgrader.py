@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import runpy
+import shutil
 import subprocess
 import sys
 import time
@@ -22,6 +23,7 @@ from labkit.jupyter.magics.exercise import run_check
 from labkit.lessons.checks.checks import Check, CheckResult
 from labkit.lessons.checks.report import Report
 from labkit.records.course.course_directory import course_files
+from tests.support.exercises import untouched
 
 
 class Notebook:
@@ -103,16 +105,21 @@ def test_a_lab_waits_until_the_one_before_is_gone(
     assert not before.exists()
 
 
-def test_an_assignment_has_one_notebook() -> None:
+def test_an_assignment_has_one_notebook(tmp_path, monkeypatch) -> None:
     config = SimpleNamespace(
         CourseDirectory=SimpleNamespace(),
         ClearSolutions=SimpleNamespace(),
         Execute=SimpleNamespace(),
     )
-    exercises = course_files() / "exercises"
+    ignored = shutil.ignore_patterns("earlier-editions*")
+    exercises = shutil.copytree(course_files() / "exercises", tmp_path / "source", ignore=ignored)
+    monkeypatch.chdir(tmp_path)
     runpy.run_path(str(exercises / "nbgrader_config.py"), {"get_config": lambda: config})
     pattern = f"{config.CourseDirectory.notebook_id}.ipynb"
     for folder in exercises.iterdir():
         if (folder / "checks.py").is_file():
             names = [path.name for path in folder.glob("*.ipynb") if fnmatch(path.name, pattern)]
             assert names == [f"{folder.name}.ipynb"]
+            assert (folder / names[0]).read_bytes() == untouched(
+                course_files() / "exercises" / folder.name
+            )

@@ -25,7 +25,6 @@ from labkit.instructor.authoring.exercise.incident_mistakes import incident_mist
 from labkit.instructor.authoring.exercise.release import release_exercise
 from labkit.instructor.authoring.exercise.solution_files import (
     describe_unwatched,
-    solution_leftovers,
 )
 from labkit.instructor.authoring.exercise.validation import structural_mistakes
 from labkit.lessons.checks.exercise import Exercise
@@ -40,7 +39,7 @@ from labkit.records.course.course_directory import COURSE_FILE, builtin_course
 from labkit.records.course.image_lock import find_locked, lock_key
 from labkit.records.course.links import links_in, notebooks_of, replaced_notebooks, supporting_files
 from labkit.records.course.markup import source_of, without_marks
-from labkit.records.course.notebook_file import read_document, read_notebook
+from labkit.records.course.notebook_file import read_document
 from labkit.records.course.private_content import check_private_marks, public_document
 from labkit.records.course.upgrade_clone import replacement_notices
 
@@ -249,21 +248,15 @@ def _check_exercise(course: Course, folder: Path) -> Iterator[str]:
         return
     if unwatched := describe_unwatched(exercise):
         yield f"{_WARNING}{unwatched}"
-    if exercise.listed_files is None and exercise.files:
-        leftovers = solution_leftovers(exercise)
-        safe = [path.name for path in exercise.files if path.name not in leftovers]
-        names = "[…]" if unwatched else json.dumps(safe, ensure_ascii=False)
-        yield (
-            f"say at the top of exercise.toml which files students get: files = {names}, "
-            "or files = [] for none"
-        )
     if exercise.solution_path.is_file():
-        yield from structural_mistakes(exercise, read_notebook(exercise.solution_path))
+        if mistakes := list(structural_mistakes(exercise)):
+            yield from mistakes
+            return  # a release would only repeat one of them
         for number, question in enumerate(written_questions(exercise.notebook), 1):
             if question.id not in written_solutions(exercise):
                 yield (
-                    f"students may get the answer to written question {number}: write it in "
-                    f'solution.ipynb, and only "Your answer" in {exercise.notebook_path.name}'
+                    f"written question {number} has no model answer that students lack: write "
+                    "one into its cell of solution.ipynb"
                 )
     with tempfile.TemporaryDirectory() as directory:
         release_exercise(exercise, Path(directory))

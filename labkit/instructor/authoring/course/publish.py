@@ -276,14 +276,14 @@ def _write_source(course: Course, root: Path) -> dict[str, str]:
 def _write_exercise(course: Course, folder: Path, root: Path, week: str) -> dict[str, str]:
     exercise = Exercise.load(folder).in_course(course)
     own_files = {
-        exercise.notebook_path.name: f"an exercise of {week}",
+        exercise.notebook_name: f"an exercise of {week}",
         "checks.py": "the exercise's visible checks and their hints",
         "exercise.toml": "the exercise's settings",
         INCIDENTS_FILE: "builds the exercise's incidents; it has their causes and repairs",
     }
     reasons = {}
     for name in files_in(release_exercise(exercise, root / "exercises")):
-        reason = own_files.get(name, "given by exercise.toml, unchanged")
+        reason = own_files.get(name, "listed in exercise.toml or linked to, unchanged")
         reasons[f"exercises/{exercise.name}/{name}"] = reason
     for earlier in handed_out_editions(exercise, course.root / "exercises"):
         parent = f"exercises/{EDITIONS_DIRECTORY}/{earlier.edition}"

@@ -7,23 +7,27 @@ from pathlib import Path
 from shlex import quote
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.output.listing import abbreviate
 from labkit.base.output.sanitize import for_terminal
 from labkit.client.selection import Selection
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.subcommand_dispatch import run_subcommand
 from labkit.grading.runner import open_grader
+from labkit.instructor.authoring.exercise.conversion import TEXTS
 from labkit.instructor.authoring.exercise.editions import record_edition
 from labkit.instructor.authoring.exercise.exam_release import release_exam
 from labkit.instructor.authoring.exercise.new_edition import begin_edition
 from labkit.instructor.authoring.exercise.release import release_exercise
 from labkit.instructor.authoring.exercise.solution_files import describe_unwatched
 from labkit.instructor.authoring.exercise.template import TEMPLATE_FLAGS, create_exercise
+from labkit.instructor.authoring.exercise.upgrade import upgrade_exercise_directory
 from labkit.instructor.authoring.exercise.validation import validate_exercise
 from labkit.instructor.authoring.exercise.validation_record import validation_warning
 from labkit.instructor.gradebook.lms.roster import read_roster
 from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.exam.definition import Exam, is_exam
 from labkit.records.course.course_directory import builtin_course, protect_originals
+from labkit.records.course.given_files import unlisted
 from labkit.records.course.incident_files import read_variant_lists
 from labkit.records.course.schedule import course_of
 
@@ -70,6 +74,15 @@ TABLE = Tree(
 """,
         ),
         Command(
+            "convert",
+            "[OPTIONS] DIR",
+            "Join the two notebooks of an earlier labkit's exercise into one source\n\nThe other "
+            "commands do this themselves, unless the texts of the two disagree.",
+            "cli:convert",
+            operands=(1, 1),
+            flags="--text string | Where they disagree, take this one: students or solution",
+        ),
+        Command(
             "release",
             "[OPTIONS] DIR",
             "Write the students' version, without solutions and hidden checks",
@@ -103,11 +116,35 @@ def new(call: Call) -> None:
     call.surface.out(f"next: labkit exercise validate {quote(call.args[0])}\n")
 
 
+def _load(call: Call, text: str = "") -> Exercise:
+    """Load the exercise that a command names, and convert it if it has the earlier layout."""
+    exercise = Exercise.load(Path(call.args[0]))
+    notes = upgrade_exercise_directory(exercise.folder, text)
+    for note in notes:
+        call.surface.err(f"{for_terminal(note)}\n")
+    return Exercise.load(exercise.folder) if notes else exercise
+
+
+def convert(call: Call) -> None:
+    """Run `labkit exercise convert`."""
+    text = call.flags["text"]
+    if text not in ("", *TEXTS):
+        raise InvalidParameter(f"--text cannot be {text!r}", hint=" or ".join(TEXTS))
+    exercise = _load(call, text)
+    if exercise.notebook_path != exercise.solution_path:
+        raise InvalidParameter(
+            f"cannot convert {exercise.folder}: it is a release, an exam's task or an earlier "
+            "edition",
+            hint="it works as it is; name the directory in which you write the exercise",
+        )
+    call.surface.out(f"{exercise.solution_path} is the exercise's one source\n")
+
+
 def validate(call: Call) -> int:
     """Run `labkit exercise validate`."""
     folder = Path(call.args[0])
     if not is_exam(folder):
-        exercise = Exercise.load(folder)
+        exercise = _load(call)
         protect_originals(exercise.folder)
         return _validate(call, exercise)
     protect_originals(folder)
@@ -132,7 +169,7 @@ def _validate(call: Call, exercise: Exercise) -> int:
 
 def edition(call: Call) -> None:
     """Run `labkit exercise edition`."""
-    exercise, name = Exercise.load(Path(call.args[0])), call.args[1]
+    exercise, name = _load(call), call.args[1]
     place = begin_edition(exercise, name, call.flags["add"] or (), call.flags["retire"] or ())
     call.surface.out(
         f"{place}: the edition {name}, which judges the notebooks that students have\n"
@@ -154,7 +191,7 @@ def release(call: Call) -> None:
         folder = release_exam(Exam.load(Path(call.args[0])), Path(call.flags["out"]))
         call.surface.out(f"{folder}: give each student a copy when the exam begins\n")
         return
-    exercise = Exercise.load(Path(call.args[0]))
+    exercise = _load(call)
     protect_originals(exercise.folder)
     exercise = exercise.in_course(course_of(exercise.folder))
     people = read_roster(Path(call.flags["roster"])).people if call.flags["roster"] else ()
@@ -171,7 +208,11 @@ def release(call: Call) -> None:
         for name, action in _DELIVERIES.items():
             if (folder / name).exists():
                 call.surface.out(f"{folder / name}: {action}\n")
-    if names := ", ".join(path.name for path in exercise.files):
-        call.surface.out(f"students also get: {names}\n")
-    if (exercise.folder / "README.md").exists() and "README.md" not in names:
-        call.surface.out("README.md is left out, unless files in exercise.toml names it\n")
+    if given := [path.relative_to(exercise.folder).as_posix() for path in exercise.files]:
+        call.surface.out(f"students also get: {for_terminal(', '.join(given))}\n")
+    others = [path.name for path in unlisted(exercise.folder, exercise.listed_files)]
+    if (exercise.folder / "README.md").exists() and "README.md" not in given:
+        others.append("README.md")
+    if others:
+        names = for_terminal(abbreviate(others))
+        call.surface.out(f"left out, because files in exercise.toml does not list it: {names}\n")

@@ -106,7 +106,7 @@ def _edition(exercise: Exercise) -> dict[str, Any]:
     for path in exercise.given_files:
         files[path.relative_to(exercise.folder).as_posix()] = lines_digest(path.read_bytes())
     has_solution = exercise.solution_path.exists()
-    solution = _cells(read_document(exercise.solution_path) if has_solution else {})
+    solution = _cells(exercise.solution().document if has_solution else {})
     entry = {"notebook": _cells(exercise.notebook.document), "solution": solution, "files": files}
     if lists := read_variant_lists(exercise.folder):
         entry["variants"] = {incident: list(names) for incident, names in lists.items()}

@@ -34,6 +34,7 @@ from labkit.incidents import hints, judge_evidence, judge_repair
     title="Level 1: the incident is repaired",
     points=3,
     cell="incident-repair",
+    level=1,
     hint=hints("{incident}"),
     wait_s=3,
 )
@@ -45,6 +46,7 @@ def incident_repair(world):
     title="Level 1: you found the evidence",
     points=1,
     cell="incident-evidence",
+    level=1,
     hint=hints("{incident}", for_evidence=True),
 )
 def incident_evidence(world):
@@ -54,7 +56,6 @@ _FIND = """\
 from labkit.solutions import find_evidence, repair
 
 answer("{key}", find_evidence("{incident}", seed))"""
-_BLANK = "# YOUR CODE HERE"
 
 
 def own_incident_files(name: str, incident: str, platform: str = "compose") -> dict[str, str]:
@@ -104,7 +105,6 @@ def borrowed_incident_files(name: str, incident: str) -> dict[str, str]:
 def _files(name: str, incident: str, key: str) -> dict[str, str]:
     find, repair = _FIND.format(key=key, incident=incident), f'repair("{incident}", seed)'
     return {
-        f"{name}.ipynb": _notebook(name, incident, _BLANK, _BLANK),
         "solution.ipynb": _notebook(name, incident, find, repair),
         "checks.py": _CHECKS.format(incident=incident),
     }
@@ -122,7 +122,7 @@ def _notebook(name: str, incident: str, evidence: str, repair: str) -> str:
         notebook_cell("markdown", "intro", intro),
         notebook_cell("code", "parameters", seed),
         notebook_cell("code", "setup", setup),
-        notebook_cell("markdown", "incident-text", level),
+        notebook_cell("markdown", "incident-text", level, tag="level-1"),
         notebook_cell("code", "incident", f"%lab drill incident {incident} --seed {{seed}}"),
         notebook_cell("markdown", "incident-evidence-text", find),
         notebook_cell("code", "incident-evidence", evidence, is_solution=True),

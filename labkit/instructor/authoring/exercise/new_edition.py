@@ -16,6 +16,7 @@ from labkit.base.files.stored_file import replace_file
 from labkit.base.files.text_files import read_text
 from labkit.instructor.authoring.exercise.editions import label_handouts
 from labkit.instructor.authoring.exercise.incident_mistakes import incident_mistakes, offers_of
+from labkit.instructor.authoring.exercise.upgrade import upgrade_exercise_directory
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.recording.incident_lines import INCIDENT_LINE
 from labkit.practice.drills.incident_solution import worked_variants
@@ -23,6 +24,7 @@ from labkit.records.course.course_directory import builtin_course
 from labkit.records.course.edition_archive import pack
 from labkit.records.course.editions import EDITIONS_DIRECTORY, Editions
 from labkit.records.course.exercise_mark import BEGIN_LINE
+from labkit.records.course.exercise_source import BEFORE_CONVERSION
 from labkit.records.course.incident_files import INCIDENTS_FILE, VARIANTS_TABLE
 from labkit.records.course.judged_by import EDITION_LINE
 from labkit.records.course.markup import source_of
@@ -39,19 +41,16 @@ def begin_edition(
 ) -> Path:
     """Keep the exercise as the edition `name`, and return where. Raises LabkitError and OSError."""
     _refuse_unfit(exercise, name)
+    upgrade_exercise_directory(exercise.folder)
     lists = _new_lists(exercise, added, retired)
     settings = exercise.folder / "exercise.toml"
     text = _with_lists(read_text(settings) if settings.exists() else "", lists)
     editions = Editions(exercise.folder)
     number = 1 + max(map(editions.number, ["", *editions.earlier]))
-    documents = {
-        path: _stamped(parse_document(path.read_bytes()), number)
-        for path in (exercise.notebook_path, exercise.solution_path)
-    }
+    document = _stamped(parse_document(exercise.solution_path.read_bytes()), number)
     # In this order, work on the earlier edition keeps its variants wherever the command is killed.
     place = keep_edition(exercise, name)
-    for path, document in documents.items():
-        replace_file(path, serialize(document))
+    replace_file(exercise.solution_path, serialize(document))
     if lists:
         replace_file(settings, text, mode=0o644)
         replace_file(exercise.solution_path, serialize(with_worked_variants(exercise)))
@@ -157,8 +156,8 @@ def _stamped(document: dict[str, Any], number: int) -> dict[str, Any]:
             cells.append(cell)
     if not cells:
         raise InvalidParameter(
-            "cannot mark the new edition: a notebook has no cell that begins the exercise",
-            hint="add `%lab begin NAME` below `%load_ext labkit`, in both notebooks",
+            "cannot mark the new edition: solution.ipynb has no cell that begins the exercise",
+            hint="add `%lab begin NAME` below `%load_ext labkit`",
         )
     for cell in cells:
         source = f"{EDITION_LINE.sub('', source_of(cell)).rstrip()}\n# Edition {number}"
@@ -175,6 +174,8 @@ def keep_edition(exercise: Exercise, name: str) -> Path:
         return parent / f"{name}.zip"
     (parent / name).mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory(dir=parent / name, prefix=".copying-") as staging:
-        caches = shutil.ignore_patterns("__pycache__", ".ipynb_checkpoints", ".git")
+        caches = shutil.ignore_patterns(
+            "__pycache__", ".ipynb_checkpoints", ".git", BEFORE_CONVERSION
+        )
         copy = shutil.copytree(exercise.folder, Path(staging, exercise.name), ignore=caches)
         return copy.rename(parent / name / exercise.name)

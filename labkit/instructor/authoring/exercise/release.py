@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shutil
 import tempfile
@@ -13,10 +14,12 @@ from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.files.git_ignore import hide_from_git
 from labkit.base.files.private_directory import make_private
 from labkit.base.files.text_files import read_text
+from labkit.base.output.listing import abbreviate
 from labkit.grading.reports.result import slug
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.instructor.authoring.exercise.incident_mistakes import incident_mistakes
 from labkit.instructor.authoring.exercise.solution_files import ADVICE, solution_leftovers
+from labkit.instructor.authoring.exercise.source_mistakes import source_mistakes
 from labkit.instructor.authoring.exercise.undefined_names import undefined_names
 from labkit.instructor.authoring.toml_text import toml_lines
 from labkit.instructor.gradebook.lms.roster import Person
@@ -26,21 +29,19 @@ from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.hidden_checks import without_checks
 from labkit.records.course.editions import HANDOUT
 from labkit.records.course.exercise_settings import read_exercise_settings
-from labkit.records.course.given_files import given_entries, is_leftover
+from labkit.records.course.given_files import is_leftover, listed_entries, unlisted
 from labkit.records.course.incident_files import INCIDENTS_FILE, read_variant_lists
-from labkit.records.course.links import links_in
+from labkit.records.course.links import links_in, links_of_text
 from labkit.records.course.notebook_file import (
     Cell,
     clear_outputs,
     read_document,
-    read_notebook,
     serialize,
 )
 from labkit.records.course.private_content import check_private_marks
 from labkit.records.course.seed_cell import with_seed
 
 _PICTURES = (".gif", ".jpeg", ".jpg", ".png", ".svg", ".webp")
-_FOR_MARKERS = re.compile(r"(?<![a-z])(answers?(key)?|marking|rubric)(?![a-z])", re.IGNORECASE)
 
 
 def release_exercise(exercise: Exercise, out: Path, people: Sequence[Person] = ()) -> Path:
@@ -86,8 +87,8 @@ def _leaked_answer(exercise: Exercise) -> str:
         texts = map(str.strip, cell.source.splitlines())
         return {line for line in texts if line and not line.startswith("#")}
 
-    solution = read_notebook(exercise.solution_path)
-    given = {cell.normal for cell in solution.code if not cell.solution}
+    solution = exercise.solution()
+    given = {cell.normal for cell in solution.code if cell.grade_id and not cell.solution}
     candidates = [c for c in exercise.notebook.code if c.solution or c.normal not in given]
     for answer in solution.code:
         is_answer = answer.solution and answer.does_something
@@ -100,7 +101,8 @@ def _leaked_file(exercise: Exercise) -> Path | None:
     """Return a given file that is a copy of the solution or of checks.py, or its picture."""
     hidden = [f"def {check.name}(".encode() for check in exercise.checks if check.hidden]
     solution = exercise.solution_path.read_bytes() if exercise.solution_path.is_file() else None
-    solution_links = set(links_in("", exercise.solution_path)) if solution else set()
+    texts = [c.source for c in exercise.solution().cells if not c.is_code] if solution else []
+    solution_links = {link for text in texts for link in links_of_text("", text)}
     solution_links -= {*links_in("", exercise.notebook_path), *(exercise.listed_files or ())}
     for path in exercise.given_files:
         name = path.relative_to(exercise.folder).as_posix()
@@ -112,17 +114,25 @@ def _leaked_file(exercise: Exercise) -> Path | None:
     return None
 
 
-def _possible_answers(exercise: Exercise) -> list[str]:
-    """Return the files that are named like an answer key, and that nobody has said to give."""
+def _refuse_unlisted(exercise: Exercise, prefix: str) -> None:
+    """Ask the author of an exercise without `files`, which had given all that lay beside it."""
     if exercise.listed_files is not None:
-        return []
-    paths = (path.relative_to(exercise.folder) for path in exercise.given_files)
-    return [
-        path.as_posix()
-        for path in paths
-        if _FOR_MARKERS.search(path.as_posix())
-        and not any(path.name in cell.source for cell in exercise.notebook.cells)
-    ]
+        return
+    names = [path.name for path in unlisted(exercise.folder, None)]
+    if exercise.edition:  # it cannot be edited, and only its former students read it
+        given = {path for handout in exercise.handouts for path in handout.files}
+        files = [path.relative_to(exercise.folder).as_posix() for path in exercise.given_files]
+        names = [name for name in files if name.split("/")[0] in names and name not in given]
+    if not names:
+        return
+    text = "\n".join(cell.source for cell in exercise.notebook.cells)
+    mentioned = set(re.findall(r"[\w.-]*\w", text))
+    used = [name for name in names if name in mentioned or exercise.is_editable(name)]
+    raise InvalidParameter(
+        f"{prefix}: exercise.toml does not say whether students get {abbreviate(names)}",
+        hint="list what they get at its top. For what the notebook mentions, write: "
+        f"files = {json.dumps(used, ensure_ascii=False)}",
+    )
 
 
 def _refuse_unfit(exercise: Exercise, target: Path, *, has_seeds: bool) -> None:
@@ -132,22 +142,12 @@ def _refuse_unfit(exercise: Exercise, target: Path, *, has_seeds: bool) -> None:
     if target.resolve().is_relative_to(exercise.folder):
         raise InvalidParameter(f"{prefix} into its own directory", hint="give another --out")
     check_private_marks(read_document(exercise.notebook_path), exercise.notebook_path.name)
-    if exercise.solution_path.is_file() and exercise.is_blank(
-        read_notebook(exercise.solution_path)
-    ):
-        raise InvalidParameter(
-            f"{prefix}: {exercise.notebook_path.name} contains all the code of solution.ipynb",
-            hint="remove the answers from it",
-        )
-    if exercise.solution_path.is_file() and (grade_id := _leaked_answer(exercise)):
-        raise InvalidParameter(
-            f"{prefix}: {exercise.notebook_path.name} holds the answer to {grade_id!r}",
-            hint='remove it; if the cell is meant to be given, set "solution" to false',
-        )
+    if exercise.solution_path.is_file():
+        _refuse_answers(exercise, prefix)
     for mistake in (*undefined_names(exercise.folder / "checks.py"), *incident_mistakes(exercise)):
         raise InvalidParameter(f"{prefix}: {mistake}")
     for pattern in exercise.listed_files or ():
-        if not given_entries(exercise.folder, [pattern]):
+        if not listed_entries(exercise.folder, [pattern]):
             raise InvalidParameter(
                 f"{prefix}: files in exercise.toml names {pattern!r}, which cannot be given",
                 hint="name a file or a whole directory beside the notebook, but no notebook",
@@ -157,17 +157,13 @@ def _refuse_unfit(exercise: Exercise, target: Path, *, has_seeds: bool) -> None:
             f"{prefix}: {leak.relative_to(exercise.folder)} holds the solution or a hidden check",
             hint="remove it, or list what students get under files in exercise.toml",
         )
-    if names := _possible_answers(exercise):
-        raise InvalidParameter(
-            f"{prefix}: students would get {', '.join(names)}, which may hold the answers",
-            hint="list what students get under files in exercise.toml; files = [] gives nothing",
-        )
     if leftovers := solution_leftovers(exercise):
         raise InvalidParameter(
             f"{prefix}: students would get what solution.ipynb writes in {exercise.folder}: "
             + ", ".join(leftovers),
             hint=ADVICE,
         )
+    _refuse_unlisted(exercise, prefix)
     if all(check.hidden for check in exercise.checks):
         raise InvalidParameter(
             f"{prefix}: every check is hidden, so %check would have none",
@@ -180,15 +176,30 @@ def _refuse_unfit(exercise: Exercise, target: Path, *, has_seeds: bool) -> None:
         )
 
 
+def _refuse_answers(exercise: Exercise, prefix: str) -> None:
+    if exercise.is_blank(exercise.solution()):
+        raise InvalidParameter(
+            f"{prefix}: the students' notebook contains all the code of solution.ipynb",
+            hint="tag each answer's cell answer-NAME",
+        )
+    if grade_id := _leaked_answer(exercise):
+        raise InvalidParameter(
+            f"{prefix}: the students' notebook holds the answer to {grade_id!r}",
+            hint="remove it; if the cell is meant to be given, tag it given-NAME",
+        )
+    for mistake in source_mistakes(exercise):
+        raise InvalidParameter(f"{prefix}: {mistake}")
+
+
 def _write_handout(exercise: Exercise, folder: Path) -> None:
     folder.mkdir()
     for path in exercise.files:
+        target = folder / path.relative_to(exercise.folder)
+        target.parent.mkdir(parents=True, exist_ok=True)
         if path.is_dir():
-            shutil.copytree(
-                path, folder / path.name, ignore=lambda _, names: list(filter(is_leftover, names))
-            )
+            shutil.copytree(path, target, ignore=lambda _, names: list(filter(is_leftover, names)))
         elif path.exists():
-            shutil.copy(path, folder)
+            shutil.copy(path, target)
     settings = exercise.folder / "exercise.toml"
     if settings.exists():
         text = toml_lines(**read_exercise_settings(exercise.folder))
@@ -228,4 +239,4 @@ def _write_notebook(exercise: Exercise, folder: Path, seed: int | None) -> None:
         if seed is not None and "parameters" in cell.tags:
             raw["source"] = with_seed(cell.source, seed)
     text = serialize(document)
-    (folder / exercise.notebook_path.name).write_text(text, encoding="utf-8")
+    (folder / exercise.notebook_name).write_text(text, encoding="utf-8")

@@ -19,7 +19,7 @@ from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.course_copy import learner_lab
 from labkit.records.course.course_directory import builtin_course
 from labkit.records.course.editions import Editions
-from labkit.records.course.notebook_file import Cell, read_notebook
+from labkit.records.course.notebook_file import Cell
 from labkit.records.course.writefile_cell import parse_writefile
 
 ADVICE = "remove it; if students start from it, restore it and list it under editable"
@@ -84,8 +84,7 @@ def describe_unwatched(exercise: Exercise) -> str:
 
 
 def _answers(exercise: Exercise) -> tuple[str, ...]:
-    path = exercise.solution_path
-    return exercise.own_code(read_notebook(path)) if path.is_file() else ()
+    return exercise.own_code(exercise.solution()) if exercise.solution_path.is_file() else ()
 
 
 def _new_files(exercise: Exercise) -> list[str]:

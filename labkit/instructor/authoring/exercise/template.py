@@ -24,6 +24,7 @@ _SETTINGS = """\
 title = "{name}"
 minutes = 10
 images = ["busybox"]  # present in the lab before a submission runs
+files = []  # what students get with the notebook, such as ["Dockerfile", "app"]
 
 [limits]
 cell_s = 60
@@ -41,6 +42,7 @@ from labkit.checks import check, expect
     points=3,
     out_of=2,  # its two verdicts share the points
     cell="level-1",
+    level=1,
     hint=["docker run has flags for the name and for variables", "use -d, --name and -e"],
 )
 def worker_runs(world):
@@ -50,7 +52,7 @@ def worker_runs(world):
     yield expect(ticket == expected, expected=expected, found=ticket, look="docker inspect worker")
 
 
-@check(title="the PID is right", points=1, cell="level-2", hint="run ps in the container")
+@check(title="the PID is right", points=1, cell="level-2", level=2, hint="run ps in it")
 def pid_is_right(world):
     pid = world.answer("pid")
     return expect(pid == 1, expected="the PID in the container", found=pid)
@@ -63,14 +65,8 @@ def uses_busybox(world):
     return expect("busybox" in image, expected="busybox", found=image)
 '''
 
-_POINTS = """\
-# The points that each notebook in this directory must get: NAME = POINTS
-wrong-ticket = 3.5
-"""
-
-_RUN = "%docker run -d --name worker -e TICKET={ticket} busybox sleep 600"
-_ANSWER = 'answer("pid", 1)'
-_BLANK = "# YOUR CODE HERE"
+_RUN = "#| task: level-1\n%docker run -d --name worker -e TICKET={ticket} busybox sleep 600"
+_ANSWER = '#| task: level-2\nanswer("pid", 1)'
 
 
 def create_exercise(
@@ -106,16 +102,13 @@ def create_exercise(
 
 def _plain_files(name: str) -> dict[str, str]:
     return {
-        f"{name}.ipynb": _notebook(name, _BLANK, _BLANK),
-        "solution.ipynb": _notebook(name, _RUN, _ANSWER),
+        "solution.ipynb": _notebook(name),
         "checks.py": _CHECKS,
         "exercise.toml": _SETTINGS.format(name=name),
-        "planted/wrong-ticket.ipynb": _notebook(name, _RUN.format(ticket=7), _ANSWER),
-        "planted/points.toml": _POINTS,
     }
 
 
-def _notebook(name: str, first_answer: str, second_answer: str) -> str:
+def _notebook(name: str) -> str:
     intro = f"# {name}\n\n"
     intro += f"In {name}, `%check` shows your points, and `%hint` helps, except in an exam."
     first_task = (
@@ -135,10 +128,10 @@ def _notebook(name: str, first_answer: str, second_answer: str) -> str:
             "code", "parameters", "seed = 0  # Change this only if your instructor asks you to."
         ),
         notebook_cell("code", "setup", setup),
-        notebook_cell("markdown", "level-1-text", first_task),
-        notebook_cell("code", "level-1", first_answer, is_solution=True),
-        notebook_cell("markdown", "level-2-text", second_task),
-        notebook_cell("code", "level-2", second_answer, is_solution=True),
+        notebook_cell("markdown", "level-1-text", first_task, tag="level-1"),
+        notebook_cell("code", "level-1", _RUN, is_solution=True),
+        notebook_cell("markdown", "level-2-text", second_task, tag="level-2"),
+        notebook_cell("code", "level-2", _ANSWER, is_solution=True),
         notebook_cell("code", "check", "%check"),
         notebook_cell("code", "handin", "%handin"),
     ]

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 import inspect
-import tomllib
 from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
-from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, Unavailable
-from labkit.base.files.text_files import read_text
 from labkit.grading.needs import unmet_needs
 from labkit.grading.runner import Grader, default_seed
 from labkit.grading.self_check import describe_losses, prepare_images
@@ -18,19 +15,22 @@ from labkit.grading.submissions.given_cells import notebook_seed, restore_given_
 from labkit.grading.submissions.variants import variant_files
 from labkit.grading.submissions.written import written_questions, written_solutions
 from labkit.instructor.authoring.exercise.incident_mistakes import incident_mistakes, offers_of
+from labkit.instructor.authoring.exercise.planted import read_planted
 from labkit.instructor.authoring.exercise.solution_files import (
     ADVICE,
     WriteWatcher,
     solution_leftovers,
 )
+from labkit.instructor.authoring.exercise.source_mistakes import source_mistakes
 from labkit.instructor.authoring.exercise.undefined_names import undefined_names
 from labkit.instructor.authoring.exercise.validation_record import record_validation
 from labkit.lessons.checks.checks import replaced_checks, total_weight
-from labkit.lessons.checks.exercise import PLANTED, Exercise
+from labkit.lessons.checks.exercise import Exercise
+from labkit.lessons.checks.fingerprint import PLANTED
 from labkit.lessons.checks.report import format_points
 from labkit.practice.drills.incident_trial import PROBLEM, prove
 from labkit.practice.drills.variants import Offer
-from labkit.records.course.notebook_file import Notebook, public_notebook, read_notebook
+from labkit.records.course.notebook_file import Notebook
 from labkit.records.course.seed_cell import DRAWN_SEEDS
 
 _TOLERANCE = 0.005  # points are printed, and copied by authors, with two decimals
@@ -67,9 +67,12 @@ def validate_exercise(grader: Grader, say: Callable[[str], None]) -> Iterator[Fi
 
 def _findings(grader: Grader, say: Callable[[str], None]) -> Iterator[Finding]:
     exercise = grader.exercise
-    solution = _read(exercise.solution_path)
-    planted = [(path, _read(path), points) for path, points in _planted(exercise).items()]
-    mistakes = list(structural_mistakes(exercise, solution))
+    try:
+        solution = exercise.solution()
+    except InvalidParameter as error:
+        raise InvalidParameter(f"cannot validate {exercise.name}: {error.message}") from error
+    planted = read_planted(exercise.folder, solution)
+    mistakes = list(structural_mistakes(exercise))
     yield from (Finding(False, text) for text in mistakes)
     misspelt = list(undefined_names(exercise.folder / "checks.py"))
     yield from (Finding(False, text) for text in misspelt)
@@ -85,8 +88,8 @@ def _findings(grader: Grader, say: Callable[[str], None]) -> Iterator[Finding]:
         return  # the solution would fail for the same reason, and say less
     yield from _run_solution(grader, solution, mistakes)
     yield _run(grader, "untouched exercise", exercise.notebook, 0)
-    for path, notebook, points in planted:
-        finding = _run(grader, f"{PLANTED}/{path.name}", notebook, points)
+    for wrong in planted:
+        finding = _run(grader, wrong.name, wrong.notebook, wrong.points)
         if not finding.is_ok:
             advice = f"if you changed the checks, update {PLANTED}/points.toml"
             finding = replace(finding, details=(*finding.details, advice))
@@ -99,7 +102,7 @@ def _review_points(exercise: Exercise, say: Callable[[str], None]) -> Iterator[F
         label = f"written question {number}"
         yield Finding(True, f"{label}: {format_points(question.points)} more, marked by you")
         if question.id not in written_solutions(exercise):
-            say(f"note: {label} has the same text in both notebooks; do students get its answer?")
+            say(f"note: {label} has no model answer, or students get it")
     if undeclared := [
         check.name
         for check in exercise.checks
@@ -140,7 +143,7 @@ def _run_solution(grader: Grader, solution: Notebook, reported: list[str]) -> It
     finding = _run(watched, "reference solution", solution, exercise.max_score)
     yield replace(finding, is_essential=True)
     watcher.save()
-    for text in structural_mistakes(exercise, solution):
+    for text in structural_mistakes(exercise):
         if text not in reported:  # the run has shown which files the solution writes
             yield Finding(False, text)
     if notebook_seed(exercise.notebook) is not None:
@@ -191,15 +194,8 @@ def _run(grader: Grader, label: str, notebook: Notebook, expected: float) -> Fin
     return Finding(False, f"{text}, expected {format_points(expected)}", tuple(details))
 
 
-def _read(path: Path) -> Notebook:
-    try:
-        return read_notebook(path)
-    except InvalidParameter as error:
-        raise InvalidParameter(f"cannot validate {path}: {error.message}") from error
-
-
-def structural_mistakes(exercise: Exercise, solution: Notebook) -> Iterator[str]:
-    """Yield the ways in which the two notebooks and the checks contradict each other."""
+def structural_mistakes(exercise: Exercise) -> Iterator[str]:
+    """Yield the ways in which the notebook, the settings and the checks contradict each other."""
     notebook, name = exercise.notebook, exercise.notebook_path.name
     for grade_id, count in Counter(cell.grade_id for cell in notebook.cells).items():
         if grade_id and count > 1:
@@ -216,25 +212,4 @@ def structural_mistakes(exercise: Exercise, solution: Notebook) -> Iterator[str]
             yield f"editable in exercise.toml names {pattern!r}, which is no given file"
     for path in solution_leftovers(exercise):
         yield f"students would get {path}, which solution.ipynb writes: {ADVICE}"
-    for edit in restore_given_cells(public_notebook(solution), [notebook])[1]:
-        yield f"solution.ipynb differs from {name}: {edit}"
-
-
-def _planted(exercise: Exercise) -> dict[Path, float]:
-    """Return each planted solution with the points that its author expects."""
-    folder, name = exercise.folder / PLANTED, f"{PLANTED}/points.toml"
-    path = exercise.folder / name
-    try:
-        table = tomllib.loads(read_text(path, name)) if path.exists() else {}
-    except tomllib.TOMLDecodeError as error:
-        raise InvalidParameter(f"{name}: {error}") from error
-    for notebook in sorted(folder.glob("*.ipynb")):
-        if notebook.stem not in table:
-            raise InvalidParameter(
-                f"{name} does not say what {notebook.name} must get",
-                hint=f'add a line such as: "{notebook.stem}" = 2',
-            )
-    for key, points in table.items():
-        if isinstance(points, bool) or not isinstance(points, int | float):
-            raise InvalidParameter(f"{name}: {key} must be a number of points, not {points!r}")
-    return {folder / f"{key}.ipynb": float(points) for key, points in table.items()}
+    yield from source_mistakes(exercise)

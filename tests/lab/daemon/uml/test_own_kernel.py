@@ -24,6 +24,7 @@ from labkit.base.network.address_ranges import userspace_subnet
 from labkit.host.network.machine_routes import machine_routes
 from tests.lab.conftest import ROOT, private_lab
 from tests.lab.daemon.uml.pod_kit import need_built_kernel, need_kernel
+from tests.support.exercises import solution_text, untouched
 
 pytestmark = pytest.mark.slow
 
@@ -327,10 +328,10 @@ def test_two_concurrent_commands_each_receive_their_stop_signal(lab):
 @pytest.mark.slow
 def test_a_class_is_graded_under_the_own_kernel(lab, tmp_path):
     exercise = next((ROOT / "exercises").glob("01-*"))
-    for student, name in (("ada", "solution"), ("bob", exercise.name)):
+    for student, data in (("ada", solution_text(exercise).encode()), ("bob", untouched(exercise))):
         folder = tmp_path / "in" / student / exercise.name
         folder.mkdir(parents=True)
-        shutil.copy(exercise / f"{name}.ipynb", folder / f"{exercise.name}.ipynb")
+        (folder / f"{exercise.name}.ipynb").write_bytes(data)
     args = ["grade", exercise, "--submissions=in", "--out=out", "--kernel=own"]
     subprocess.run(
         [sys.executable, "-m", "labkit.cli", *args], cwd=tmp_path, env=lab.env, check=True

@@ -31,6 +31,7 @@ from labkit.records.course.judged_by import JudgedBy
 from labkit.records.course.notebook_file import notebook_cell, parse_notebook
 from labkit.records.labs.incident_records import VariantRecord
 from tests.lab.grading import tiny
+from tests.support.exercises import solution_text
 from tests.unit.grading.conftest import classroom  # noqa: F401 - a fixture
 from tests.unit.instructor.authoring.test_own_course import change
 from tests.unit.instructor.gradebook.pages.pages import parse, text
@@ -363,7 +364,7 @@ def test_any_students_answers_can_be_read_and_marked_on_the_review_page(room):
 
 def test_an_added_cell_belongs_to_the_level_above_it(room):
     room.labkit("exercise", "new", "21-ticket")
-    document = json.loads(Path("21-ticket/solution.ipynb").read_text())
+    document = json.loads(solution_text(Path("21-ticket")))
     added = [notebook_cell("markdown", "", "## My notes"), notebook_cell("code", "", "!true")]
     document["cells"][5:5] = added
     del document["cells"][3]  # the first level's text

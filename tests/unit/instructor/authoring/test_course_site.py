@@ -25,6 +25,7 @@ from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import builtin_course
 from labkit.records.course.markup import source_of
 from labkit.records.course.notebook_file import read_document
+from tests.support.exercises import untouched
 
 pytestmark = pytest.mark.long
 
@@ -86,7 +87,7 @@ def test_the_site_has_only_what_is_published(own_course):
     assert "walrus" not in everything.lower()
     assert not [*OUT.rglob("*.ipynb"), *OUT.rglob("*.py")]
     exercise = text_of((OUT / "exercises/30-first/30-first.html").read_text())
-    given = set(map(source_of, read_document(Path("exercises/30-first/30-first.ipynb"))["cells"]))
+    given = set(map(source_of, json.loads(untouched(Path("exercises/30-first")))["cells"]))
     solved = set(map(source_of, read_document(Path("exercises/30-first/solution.ipynb"))["cells"]))
     assert solved - given
     assert not [answer for answer in solved - given if answer in exercise]

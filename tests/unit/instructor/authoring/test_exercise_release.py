@@ -21,6 +21,8 @@ from labkit.lessons.checks.checks import hidden_points, load_checks
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.hidden_checks import without_checks
 from labkit.records.course.course_location import exercise_files
+from tests.support.exercises import solution_text
+from tests.unit.instructor.authoring.test_own_course import change
 from tests.unit.instructor.gradebook.test_grade_sheets import CANVAS, MOODLE
 from tests.unit.instructor.gradebook.test_gradebook import rows
 
@@ -35,9 +37,8 @@ def folder(tmp_path, monkeypatch):
 
 
 def test_a_release_has_no_solution_hidden_check_or_output(folder):
-    document = json.loads((folder / "21-ticket.ipynb").read_text())
-    document["cells"][1]["outputs"] = [{"output_type": "stream", "text": "LEAK"}]
-    (folder / "21-ticket.ipynb").write_text(json.dumps(document))
+    set_cell(folder, "parameters", outputs=[{"output_type": "stream", "text": "LEAK"}])
+    change(folder / "exercise.toml", "files = []", 'files = ["*"]')
     (folder / "data.txt").write_text("given")
     for name in (".env", ".gitignore", ".checks.py.swp"):
         (folder / name).write_text("given")
@@ -99,19 +100,32 @@ def test_each_student_or_group_is_graded_with_the_released_seed(folder):
     assert [grader.grade(s).review for s in submissions] == [[]] * 3
 
 
+def set_cell(folder, cell_id, **fields):
+    document = json.loads((folder / "solution.ipynb").read_text())
+    next(cell for cell in document["cells"] if cell["id"] == cell_id).update(fields)
+    (folder / "solution.ipynb").write_text(json.dumps(document))
+
+
 def test_a_handout_that_is_the_solution_is_not_released(folder):
-    (folder / "21-ticket.ipynb").write_bytes((folder / "solution.ipynb").read_bytes())
+    (folder / "21-ticket.ipynb").write_text(solution_text(folder))
     with pytest.raises(InvalidParameter, match="all the code of solution"):
         main(["release", str(folder)], Selection.from_environment())
 
 
 @pytest.mark.parametrize("left", ['answer("pid", 1)', '# answer("pid", 1)'])
 def test_a_handout_that_holds_one_answer_is_not_released(folder, left):
-    document = json.loads((folder / "21-ticket.ipynb").read_text())
-    next(cell for cell in document["cells"] if cell["id"] == "level-2")["source"] = left
-    (folder / "21-ticket.ipynb").write_text(json.dumps(document))
+    set_cell(folder, "level-2", source=f'answer("pid", 1)\n#| starter: {left}')
     with pytest.raises(InvalidParameter, match="holds the answer to 'level-2'"):
         main(["release", str(folder)], Selection.from_environment())
+
+
+def test_code_without_a_role_is_released_only_as_an_example(folder):
+    set_cell(folder, "level-2", source="print(1)", metadata={})
+    with pytest.raises(InvalidParameter, match=r"cell 7 of solution.ipynb \(`print\(1\)`\) may be"):
+        main(["release", str(folder)], Selection.from_environment())
+    set_cell(folder, "level-2", source="#| example\nprint(1)")
+    main(["release", str(folder)], Selection.from_environment())
+    assert Exercise.load(Path("release/21-ticket")).notebook.cells[6].source == "print(1)"
 
 
 @pytest.mark.parametrize(
@@ -138,7 +152,9 @@ def test_a_setting_of_the_wrong_type_is_refused_by_its_name(folder, line):
 
 
 def test_only_editable_files_are_taken_from_the_student_and_other_edits_are_named(folder):
-    (folder / "exercise.toml").write_text('editable = ["Dockerfile", "app/", "*.py"]')
+    (folder / "exercise.toml").write_text(
+        'files = ["*"]\neditable = ["Dockerfile", "app/", "*.py"]'
+    )
     (folder / "app").mkdir()
     for name in ("Dockerfile", "app/page", "data.txt", "windows.txt"):
         (folder / name).write_text("given\n")
@@ -188,21 +204,53 @@ def test_no_file_of_a_student_is_copied_over_a_given_link(folder, tmp_path):
     ]
 
 
-@pytest.mark.parametrize("name", ["answers.txt", "app/Answer_Key.pdf", "marking/1.md"])
-def test_a_file_named_like_an_answer_key_is_released_only_if_it_is_listed(folder, name):
-    (folder / name).parent.mkdir(exist_ok=True)
-    (folder / name).write_text("42")
-    with pytest.raises(InvalidParameter, match=f"students would get {name}"):
+PRIVATE = ["key.txt", "Loesung.md", ".env", "marks.csv", "img/answer.png", "app/main.py"]
+
+
+def put(folder, names):
+    for name in names:
+        (folder / name).parent.mkdir(exist_ok=True)
+        (folder / name).write_text(name)
+
+
+def released_files():
+    root = Path("release/21-ticket")
+    names = {path.relative_to(root).as_posix() for path in root.rglob("*") if path.is_file()}
+    own = {"21-ticket.ipynb", "checks.py", "exercise.toml"}
+    return {name for name in names - own if not name.startswith(".handout/")}
+
+
+def test_students_get_only_what_is_listed_or_linked_to(folder, capsys):
+    put(folder, [*PRIVATE, "img/plan.png", "data.txt", "../outside.txt"])
+    change(folder / "exercise.toml", "files = []", 'files = ["data.txt"]')
+    links = "![](img/plan.png) [a](.env) [b](../outside.txt) [c](checks.py) [d](solution.ipynb)"
+    text = f"{links} [e](app) key.txt <!-- [f](marks.csv) -->"
+    set_cell(folder, "level-1-text", source=text)
+    answer = {"source": "[g](Loesung.md)", "metadata": {"tags": ["points-1"]}}
+    set_cell(folder, "level-2-text", **answer)
+    main(["release", str(folder)], Selection.from_environment())
+    assert released_files() == {"data.txt", "img/plan.png"}
+    assert "does not list it: .env, Loesung.md, app" in capsys.readouterr().out
+    assert Exercise.load(folder).is_edited("img/plan.png", b"mine")
+
+
+def test_an_earlier_exercise_without_a_list_is_graded_as_before_but_asks_before_a_release(folder):
+    change(folder / "exercise.toml", "files = []", "")
+    put(folder, PRIVATE)
+    set_cell(folder, "level-1-text", source="Build the directory `app`.")
+    assert len(Exercise.load(folder).given_files) == len(PRIVATE)
+    with pytest.raises(InvalidParameter, match=r"whether students get \.env") as caught:
         main(["release", str(folder)], Selection.from_environment())
-    assert not Path("release/21-ticket").exists()
-    (folder / "exercise.toml").write_text(f'files = ["{Path(name).parts[0]}"]')
+    assert not Path("release").exists()
+    line = caught.value.hint.rpartition(": ")[2]
+    change(folder / "exercise.toml", "minutes", f"{line}\nminutes")
     main(["release", str(folder)], Selection.from_environment())
-    assert Path("release/21-ticket", name).exists()
+    assert released_files() == {"app/main.py"}
 
 
-def test_a_form_for_answers_that_the_notebook_mentions_is_released(folder):
-    notebook = folder / "21-ticket.ipynb"
-    notebook.write_text(notebook.read_text().replace("## Level 2", "Fill in answers.txt."))
-    (folder / "answers.txt").write_text("1:")
+def test_a_script_stays_executable(folder):
+    put(folder, ["run.sh"])
+    (folder / "run.sh").chmod(0o755)
+    set_cell(folder, "level-1-text", source="Run [this](run.sh).")
     main(["release", str(folder)], Selection.from_environment())
-    assert Path("release/21-ticket/answers.txt").exists()
+    assert Path("release/21-ticket/run.sh").stat().st_mode & 0o100

@@ -110,11 +110,11 @@ def test_a_mistake_in_the_course_file_is_named(old, new, message):
         ("course.toml", "01-06", "01-06\nexercises = []", "do not get your exercises/30-first"),
         (CHAPTER, '"explanation"', '"Explaination"', "write `explanation`"),
         (CHAPTER, '"explanation"', '"Instructors-only"', "write `instructor`"),
-        (EXERCISE / "30-first.ipynb", "## Level 2", "=== END MARK SCHEME ===", "cannot tell"),
+        (EXERCISE / "solution.ipynb", "## Level 2", "=== END MARK SCHEME ===", "cannot tell"),
         ("course.toml", "01-06", "01-06\ndue = 2020-01-05", "before it is released"),
         (CHAPTER, "#| name: twice", "%lab leave 31\\n#| name: twice", "must be `%lab leave 30`"),
         (EXERCISE / "checks.py", "level-2", "level-3", "names the cell 'level-3'"),
-        (EXERCISE / "30-first.ipynb", "1000", "2000", "solution.ipynb differs"),
+        (EXERCISE / "solution.ipynb", '%check"', '#| gap: %check\\n%check"', "cannot have a gap"),
         (CHECKS, "@task", "# ", "Task 30.1 has no check"),
         (CHECKS, "@chapter", "# ", "no @step.outcome"),
     ],
@@ -129,12 +129,12 @@ def test_a_written_answer_is_not_published(capsys):
     cell = {"cell_type": "markdown", "id": "why", "metadata": {"tags": ["points-2"]}}
     for path in EXERCISE.glob("*.ipynb"):
         document = json.loads(path.read_text())
-        document["cells"].append({**cell, "source": "walrus"})
+        document["cells"].append({**cell, "source": "walrus\n#| starter: walrus"})
         path.write_text(json.dumps(document))
     with pytest.raises(LabkitError, match="nothing was published"):
         course("publish ../out")
-    assert "the answer to written question 1" in capsys.readouterr().out
-    change(EXERCISE / "30-first.ipynb", "walrus", "Your answer")
+    assert "written question 1 has no model answer" in capsys.readouterr().out
+    change(EXERCISE / "solution.ipynb", "\\n#| starter: walrus", "")
     course("publish ../out")
     assert "walrus" not in everything("../out")
 
@@ -162,6 +162,7 @@ def test_students_get_only_what_is_listed_linked_and_released():
         (EXERCISE / name).parent.mkdir(exist_ok=True)
         (EXERCISE / name).write_text("walrus")
     (EXERCISE / "app/a.py").touch(0o755)
+    change(EXERCISE / "exercise.toml", "files = []", "")
     assert [path.name for path in Exercise.load(EXERCISE).files] == ["app", "key.txt"]
     assert course("check") == 1
     change(EXERCISE / "exercise.toml", "minutes", 'files = ["app"]\nminutes')
@@ -279,7 +280,7 @@ def test_an_unfit_origin_or_directory_is_refused():
 
 @pytest.mark.long
 def test_an_older_handout_is_no_edit():
-    change(EXERCISE / "exercise.toml", "minutes", 'files = ["data"]\nminutes')
+    change(EXERCISE / "exercise.toml", "files = []", 'files = ["data"]')
     (EXERCISE / "data").write_text("old\n")
     course("publish ../out")
     handout = read_notebook("../out" / EXERCISE / "30-first.ipynb")

@@ -162,7 +162,7 @@ def test_each_edition_keeps_what_its_seeds_select(till, labkit):
     assert read_variant_lists(till) == {"till": ("renamed-file", "wrong-port")}
     assert "# mine\n[limits]" in (till / "exercise.toml").read_text()
     assert (till / "exercise.toml").read_text().count("# the easy one") == 1
-    assert not list(structural_mistakes(exercise, read_notebook(exercise.solution_path)))
+    assert not list(structural_mistakes(exercise))
     assert exercise.for_notebook(exercise.notebook) is exercise
     for name, notebook, before in released:
         assert exercise.for_notebook(notebook).edition == name
@@ -218,7 +218,7 @@ def test_each_of_ours_can_be_borrowed(labkit, name):
     labkit(f"exercise new mine --borrow {name}")
     exercise = Exercise.load(Path("mine"))
     solution = read_notebook(exercise.solution_path)
-    assert not list(structural_mistakes(exercise, solution))
+    assert not list(structural_mistakes(exercise))
     key = f"evidence {INCIDENTS[name].suffix}".strip()
     assert f'answer("{key}", ' in solution.by_grade_id("incident-evidence").source
 
@@ -229,7 +229,6 @@ def test_a_course_with_an_unknown_incident_is_refused(labkit, monkeypatch):
     Path("course.toml").write_text('id = "c"\ntitle = "C"\n[[weeks]]\ntitle = "One"\n')
     labkit("course add exercise mine --borrow volumes")
     labkit("course check")
-    for file in ("mine.ipynb", "solution.ipynb"):
-        edit(Path("exercises/mine", file), "incident volumes", "incident volume")
+    edit(Path("exercises/mine/solution.ipynb"), "incident volumes", "incident volume")
     assert "there is no incident 'volume'" in labkit("course check", status=1)
     assert "no incident" in labkit("course add chapter 30-x --incident x", status=1)

@@ -50,7 +50,7 @@ def shell(script, directory="../out"):
 
 
 def give(name, text):
-    change(EXERCISE / "exercise.toml", "minutes", f'files = ["{name.split("/")[0]}"]\nminutes')
+    change(EXERCISE / "exercise.toml", "files = []", f'files = ["{name.split("/")[0]}"]')
     append(EXERCISE / name, text)
 
 
@@ -127,7 +127,7 @@ def test_a_secret_is_published_only_where_the_list_says(seed, capsys):
     course(f"add chapter 40-{secrets.new()}")
     append("course.toml", f'title = "{secrets.new()}"\n')
     for path in map(str, sorted(Path().rglob("*.ipynb"))):
-        secrets.notebook(path, path if path in (CHAPTER, HANDOUT) else None)
+        secrets.notebook(path, {CHAPTER: CHAPTER, SOLUTION: HANDOUT}.get(path))
     for path in map(str, sorted(Path().rglob("*checks.py"))):
         secrets.python(path, f".course/{path}" if "30-first" in path else None)
     change(EXERCISE / "checks.py", '"busybox" in', f'"{secrets.new()}" in')  # the hidden check
@@ -138,7 +138,7 @@ def test_a_secret_is_published_only_where_the_list_says(seed, capsys):
             append(Path(directory, name), secrets.new())
     course("lecture 30")
     course("publish ../earlier")
-    change(HANDOUT, "Level 2", "Level two")  # so that there is an earlier handout
+    change(SOLUTION, "Level 2", "Level two")  # so that there is an earlier handout
     capsys.readouterr()
 
     before = everything(".")
@@ -223,14 +223,16 @@ def test_the_commands_of_the_manual_never_commit_the_private_course():
 
 def test_a_picture_that_only_the_solution_shows_is_refused(capsys):
     give("img/model.png", "")
-    change(SOLUTION, "Level 2", "![model](img/model.png)")
+    document = json.loads(Path(SOLUTION).read_text())
+    note = {"metadata": {"tags": ["instructor"]}, "source": "![model](img/model.png)"}
+    document["cells"].append({"cell_type": "markdown", "id": "note", **note})
+    Path(SOLUTION).write_text(json.dumps(document))
     assert course("check") == 1
     assert "img/model.png holds the solution" in capsys.readouterr().out
 
 
 def test_the_grader_takes_removed_hidden_tests_for_no_edit():
-    for path in (HANDOUT, SOLUTION):
-        change(path, "+ seed", r"+ seed\n### BEGIN HIDDEN TESTS\nassert 1\n### END HIDDEN TESTS")
+    change(SOLUTION, "+ seed", r"+ seed\n### BEGIN HIDDEN TESTS\nassert 1\n### END HIDDEN TESTS")
     course("publish ../out")
     exercise = Exercise.load(EXERCISE)
     for path in (Path("../out", HANDOUT), Path(SOLUTION)):
@@ -306,7 +308,7 @@ def test_answers_follow_a_rename_and_corrections_in_conflict_are_announced(capsy
     change(f"preview/{CHAPTER}", "____", "my answer")
     change(f"preview/{HANDOUT}", "Level 2", "my note")
     append(f"preview/{EXERCISE}/shop.env", "mine")
-    change(HANDOUT, "Which PID", "Which process ID")
+    change(SOLUTION, "Which PID", "Which process ID")
     append(EXERCISE / "shop.env", "corrected")
     change("course.toml", '"30-first", ', '"30-renamed", ')
     for path in (CHAPTER, CHECKS):

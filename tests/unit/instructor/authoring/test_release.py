@@ -28,13 +28,14 @@ def test_new_lists_its_files_and_the_next_step(classroom):
 
 def test_only_the_templates_code_cells_have_outputs_as_nbformat_requires(classroom):
     classroom.labkit("exercise", "new", "21-ticket")
-    cells = json.loads(Path("21-ticket/21-ticket.ipynb").read_text())["cells"]
+    cells = json.loads(Path("21-ticket/solution.ipynb").read_text())["cells"]
     kinds = {(cell["cell_type"], "outputs" in cell) for cell in cells}
     assert kinds == {("code", True), ("markdown", False)}
 
 
 def test_a_release_says_what_students_get(classroom):
     (classroom.exercise / "Dockerfile").write_text("FROM busybox")
+    (classroom.exercise / "exercise.toml").write_text('files = ["Dockerfile"]')
     assert release(classroom) == 0
     assert classroom.out.splitlines() == [
         f"{RELEASE}: 2 checks, 1 hidden removed",

@@ -15,6 +15,7 @@ from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.tables import Gradebook
 from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.notebook_file import Attachment, Cell, Notebook
+from tests.support.exercises import untouched
 from tests.unit.grading.test_submissions import exercise
 from tests.unit.instructor.gradebook.test_gradebook import result
 from tests.unit.instructor.gradebook.test_upgrade import store
@@ -106,7 +107,7 @@ def test_missing_papermill_is_reported_with_the_install_command(monkeypatch, cap
 
     exercise = course_files() / "exercises" / "07-volumes"
     (tmp_path / "in").mkdir()
-    (tmp_path / "in" / "ann.ipynb").write_bytes((exercise / "07-volumes.ipynb").read_bytes())
+    (tmp_path / "in" / "ann.ipynb").write_bytes(untouched(exercise))
     monkeypatch.setattr("importlib.util.find_spec", lambda _: None)
     args = [str(exercise), "--submissions", str(tmp_path / "in"), "--out", str(tmp_path / "out")]
     assert cli.main(args, Selection.from_environment()) == 2

@@ -75,7 +75,7 @@ def test_the_seed_survives_a_correction_a_fresh_start_a_restore_and_a_move():
     publish_and_take("ada")
     before = seeds("../ada")
     work(f"../ada/{FIRST}")
-    change(FIRST, "Level 2", "Level two")
+    change("exercises/30-a/solution.ipynb", "Level 2", "Level two")
     Path("../ada", SECOND).unlink()
     Path("../ada").rename("../laptop")
     publish_and_take("laptop")
@@ -100,7 +100,7 @@ def test_a_seed_that_the_student_was_told_to_set_stays():
     publish_and_take("ada")
     drawn = stored_seed(Path("../ada"))
     change(f"../ada/{FIRST}", str(drawn), "4711")
-    change(FIRST, "Level 2", "Level two")
+    change("exercises/30-a/solution.ipynb", "Level 2", "Level two")
     publish_and_take("ada")
     assert seeds("../ada") == [4711, drawn]
     assert not list(Path("../ada").rglob("*.new.ipynb"))

@@ -4,6 +4,7 @@ import ast
 import json
 import re
 import tomllib
+from functools import partial
 
 import pytest
 from IPython.core.inputtransformer2 import TransformerManager
@@ -13,14 +14,16 @@ from labkit.lessons.toolbox.samples import SAMPLES
 from labkit.records.course.course_directory import course_files
 from labkit.records.course.markup import source_of
 from labkit.records.course.notebook_file import read_notebook
+from tests.support.exercises import solution_text, untouched
 
 COURSE = course_files()
 LOCK = tomllib.loads((COURSE / "notebooks/images.lock").read_text())
 PUBLIC_IMAGE = "(?:" + "|".join(sorted({name.partition(":")[0] for name in LOCK})) + ")"
 LESSONS = {f"chapter-{path.name[:2]}": path for path in COURSE.glob("notebooks/*.ipynb")}
 EXERCISES = sorted(path.parent for path in COURSE.glob("exercises/*/checks.py"))
-LESSONS |= {f"exercise-{path.name}": path / f"{path.name}.ipynb" for path in EXERCISES}
-LESSONS |= {f"solution-{path.name}": path / "solution.ipynb" for path in EXERCISES}
+TEXTS = {name: path.read_bytes for name, path in LESSONS.items()}
+TEXTS |= {f"exercise-{path.name}": partial(untouched, path) for path in EXERCISES}
+TEXTS |= {f"solution-{path.name}": partial(solution_text, path) for path in EXERCISES}
 SAMPLE_FILES = sorted([*SAMPLES.rglob("*Dockerfile"), *SAMPLES.rglob("*.yaml")])
 SWITCH = r"-[ditqP]+|--(?:rm|init|detach|quiet|privileged|read-only|no-[\w-]+)"
 OPTION = rf"(?>(?:{SWITCH}|--[\w-]+=\S+|-\S+ +\S+) +)"
@@ -71,10 +74,10 @@ def files_in_strings(source):
     return lines
 
 
-@pytest.mark.parametrize("lesson", sorted(name for name in LESSONS if name.split("-")[1] > "05"))
+@pytest.mark.parametrize("lesson", sorted(name for name in TEXTS if name.split("-")[1] > "05"))
 def test_a_lesson_shows_good_habits(lesson):
     faults = []
-    for cell in json.loads(LESSONS[lesson].read_text(encoding="utf-8"))["cells"]:
+    for cell in json.loads(TEXTS[lesson]())["cells"]:
         if cell["cell_type"] == "code" and "mistake" not in cell["metadata"].get("tags", ()):
             faults += [f"{cell['id']}: {fault}" for fault in faults_in(source_of(cell))]
     assert faults == []

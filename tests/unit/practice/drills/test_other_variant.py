@@ -14,6 +14,7 @@ from labkit.practice.drills.choice import other_variant, unrepaired_variants
 from labkit.practice.drills.incident import REPAIRED_VARIANTS, drill_of
 from labkit.records.course.course_directory import course_files
 from labkit.records.labs.incident_records import IncidentRecord, save_incident
+from tests.support.exercises import untouched
 
 KINDS = set(INCIDENTS["volumes"].variants)
 OWN = "volumes-mount-point"  # of seed 1
@@ -25,7 +26,7 @@ def notebook(tmp_path, monkeypatch):
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
     monkeypatch.delenv("LABKIT_ANSWERS", raising=False)
     name = "exercises/07-volumes/07-volumes.ipynb"
-    document = seeded(json.loads((course_files() / name).read_text()), 1)
+    document = seeded(json.loads(untouched((course_files() / name).parent)), 1)
     path = tmp_path / "copy" / name
     path.parent.mkdir(parents=True)
     path.write_text(json.dumps(document))

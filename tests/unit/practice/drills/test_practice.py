@@ -36,6 +36,7 @@ from labkit.records.course.course_directory import course_files
 from labkit.records.course.files import chapter_document
 from labkit.records.course.notebook_file import read_notebook
 from tests.lab.practice.drills.drill_fakes import FAKES, WRONG_REPAIRS, wrong_answers
+from tests.support.exercises import untouched
 
 pytestmark = pytest.mark.long
 
@@ -282,7 +283,7 @@ def test_an_assignment_is_an_exercise_without_its_solution(topic: str, tmp_path:
     exercise = Exercise.load(tmp_path / "week")
     assert exercise.max_score == 10
     assert not exercise.is_blank(read_notebook(exercise.solution_path))
-    assert "repair()" not in exercise.notebook_path.read_text()
+    assert b"repair_assignment" not in untouched(exercise.folder)
 
 
 def test_the_curriculum_map_names_only_existing_drills() -> None:

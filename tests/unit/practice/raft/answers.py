@@ -8,6 +8,8 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
+from tests.support.exercises import solution_text
+
 EXERCISE = Path(__file__).parents[4] / "exercises/build-raft"
 SOLUTIONS = sorted((Path(__file__).parent / "solutions").glob("*.py"))
 
@@ -16,9 +18,9 @@ SOLUTIONS = sorted((Path(__file__).parent / "solutions").glob("*.py"))
 def model(stage: int = 8) -> str:
     """Return the model answer after a stage, with only the last definition of each function."""
     source = (EXERCISE / "myraft.py").read_text()
-    cells = json.loads((EXERCISE / "solution.ipynb").read_text())["cells"]
+    cells = json.loads(solution_text(EXERCISE))["cells"]
     for cell in [cell for cell in cells if cell["metadata"]["nbgrader"]["solution"]][:stage]:
-        source += "".join(cell["source"][1:]) + "\n"
+        source += "".join(cell["source"]).partition("\n")[2] + "\n"
     lines = source.splitlines()
     blocks = {
         getattr(node, "name", node): "\n".join(lines[node.lineno - 1 : node.end_lineno])

@@ -20,6 +20,7 @@ from labkit.lessons.outline.index import ChapterInfo, exercise_title, lesson_of
 from labkit.lessons.outline.lesson import Lesson, read_chapter_marks
 from labkit.lessons.outline.navigation import Navigation
 from labkit.records.course.course_config import Course, Section
+from labkit.records.course.exercise_source import exercise_file, read_for_students
 from labkit.records.course.links import AGENTS, links_in, supporting_files
 from labkit.records.course.markdown import escape_markdown
 from labkit.records.course.markup import is_on_route, source_of
@@ -179,9 +180,9 @@ class CoursePages:
         return "\n\n".join(blocks)
 
     def _add_exercise(self, folder: Path) -> None:
-        notebook, page = folder / f"{folder.name}.ipynb", _exercise_page(folder)
+        notebook, page = exercise_file(folder), _exercise_page(folder)
         blocks = []
-        for cell in read_document(notebook)["cells"]:
+        for cell in read_for_students(notebook)["cells"]:
             if cell["cell_type"] == "markdown":
                 blocks.append(source_with_pictures(cell))
             elif cell["cell_type"] == "code":
