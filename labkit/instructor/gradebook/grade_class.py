@@ -35,6 +35,7 @@ from labkit.instructor.gradebook.grading_run import (
     check_disks,
 )
 from labkit.instructor.gradebook.intake import download_facts, jobs
+from labkit.instructor.gradebook.last_options import save_options
 from labkit.instructor.gradebook.lms.matching import RosterIndex
 from labkit.instructor.gradebook.lms.roster import Roster, read_roster
 from labkit.instructor.gradebook.progress_line import ProgressLine
@@ -128,6 +129,7 @@ def grade_class(options: Options) -> int:
                 options = replace(options, jobs=capacity.max_jobs)
                 grader.lock = RunLock(capacity.has_room)
             grader = replace(grader, executed=out / "notebooks", products=products)
+            save_options(options, options.exercise.resolve() if exam else exercise.folder)
             run = GradingRun(grader, directory, options, cancel, cluster)
             return run.run(news, work, {student for student, _ in given})
         except Cancelled:

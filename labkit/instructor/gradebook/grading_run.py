@@ -23,7 +23,7 @@ from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.grade_options import Options
 from labkit.instructor.gradebook.intake import Job
 from labkit.instructor.gradebook.marks.changes import CORRECTED, cause_of
-from labkit.instructor.gradebook.progress_line import ProgressLine
+from labkit.instructor.gradebook.progress_line import ProgressLine, count_text
 from labkit.instructor.gradebook.publication import Publisher
 from labkit.instructor.gradebook.record.facts import Checks, Fact, Replay
 from labkit.instructor.gradebook.result_details import with_details
@@ -66,7 +66,7 @@ class GradingRun:
         self._directory.add(*([] if checks == self._directory.record.checks else [checks]), *news)
         if earlier := len(self._directory.record.uploads.keys() - given):
             print(f"{earlier} graded earlier and not among these submissions stay in the tables")
-        ungraded = [job for job in jobs if not self._is_finished(job, given)]
+        ungraded = [job for job in jobs if not self._is_finished(job)]
         # An older upload that has its mark is no submission of today's class.
         self._done = sum(job.is_newest for job in jobs) - sum(job.is_newest for job in ungraded)
         if self._done:
@@ -110,10 +110,10 @@ class GradingRun:
             ),
         )
 
-    def _is_finished(self, job: Job, given: Collection[str]) -> bool:
+    def _is_finished(self, job: Job) -> bool:
         student = job.submission.student
         last = self._directory.record.last_replay(student, job.work)
-        if last is None or (not self._options.resume and student in given):
+        if last is None or not self._options.resume:
             return False
         if last.result.fingerprint != self._grader.fingerprint(job.submission):
             return False
@@ -136,7 +136,7 @@ class GradingRun:
             tasks = {pool.submit(self._grade, _as_run(job)): job for job in jobs}
             for future in tasks:
                 future.add_done_callback(finished.put)
-            self._line.show(f"{self._done} of {total} graded")
+            self._line.show(count_text(self._done, total))
             while tasks:
                 # Not only at the end: a sandbox frees its space.
                 check_disks(self._options.out, self._options.selection.paths)
@@ -187,7 +187,7 @@ class GradingRun:
         self._done += 1
 
     def _show_progress(self, total: int, seconds_left: float) -> None:
-        text = f"{self._done} of {total} graded"
+        text = count_text(self._done, total)
         if seconds_left >= 1 and not self._cancel.is_set():
             text += f", about {format_duration(seconds_left)} left"
         self._line.show(text)

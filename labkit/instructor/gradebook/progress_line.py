@@ -2,7 +2,19 @@
 
 from __future__ import annotations
 
+import re
 import sys
+
+
+def count_text(done: int, total: int) -> str:
+    """Return the beginning of a line that counts the graded submissions."""
+    return f"{done} of {total} graded"
+
+
+def parse_count(line: str) -> tuple[int, int] | None:
+    """Return the numbers of a line that begins with a `count_text`."""
+    match = re.match(r"(\d+) of (\d+) graded", line)
+    return (int(match[1]), int(match[2])) if match else None
 
 
 class ProgressLine:

@@ -6,7 +6,6 @@ import statistics
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from labkit.grading.handin.hint_counts import EXPLAIN
 from labkit.grading.reports.result_json import GradedIncident
@@ -16,18 +15,14 @@ from labkit.instructor.gradebook.check_points import (
     incident_points,
 )
 from labkit.instructor.gradebook.marks.grade import Grade
-from labkit.instructor.gradebook.pages.charts import BLUE, VERMILION, as_image, new_axes
-from labkit.instructor.gradebook.pages.page import render_page, shortened
+from labkit.instructor.gradebook.pages.charts import Bar, histogram
+from labkit.instructor.gradebook.pages.page import render_page
 from labkit.instructor.gradebook.pages.progress_report import class_progress
 from labkit.instructor.gradebook.term import GradedExercise, term_table
 from labkit.lessons.checks.report import format_points
 
-if TYPE_CHECKING:
-    from matplotlib.axes import Axes
-
-
 _HARDEST = 8
-_BINS = 10
+_COMMON_MISTAKES = 3
 
 
 @dataclass
@@ -36,7 +31,12 @@ class _CheckStatistics:
 
     title: str
     shares: list[float] = field(default_factory=list)
-    wrong: Counter[str] = field(default_factory=Counter)
+    wrong: dict[str, list[Grade]] = field(default_factory=lambda: defaultdict(list))
+    """The students with each wrong result."""
+
+    @property
+    def common_mistakes(self) -> list[tuple[str, list[Grade]]]:
+        return sorted(self.wrong.items(), key=lambda item: -len(item[1]))[:_COMMON_MISTAKES]
 
     @property
     def lost(self) -> float:
@@ -44,7 +44,7 @@ class _CheckStatistics:
 
 
 @dataclass(kw_only=True)
-class _ExerciseSection:
+class ExerciseSection:
     """What the report says about one exercise. `waiting` counts the scores that are not final."""
 
     title: str
@@ -56,7 +56,7 @@ class _ExerciseSection:
     variants: list[tuple[str, int, str, str]]
     """Each variant of the incidents, with its number of students, their points and their hints."""
     summary: str = ""
-    charts: list[str] = field(default_factory=list)
+    histogram: list[Bar] = field(default_factory=list)
 
 
 def render_class_report(exercises: Sequence[GradedExercise], *, is_anonymous: bool = False) -> str:
@@ -67,17 +67,18 @@ def render_class_report(exercises: Sequence[GradedExercise], *, is_anonymous: bo
         title="Class report",
         is_anonymous=is_anonymous,
         progress=class_progress(exercises, is_anonymous=is_anonymous),
-        exercises=[_section(exercise, is_anonymous=is_anonymous) for exercise in exercises],
+        exercises=[exercise_section(exercise, is_anonymous=is_anonymous) for exercise in exercises],
         term_headings=headings,
         term_rows=rows,
     )
 
 
-def _section(exercise: GradedExercise, *, is_anonymous: bool) -> _ExerciseSection:
+def exercise_section(exercise: GradedExercise, *, is_anonymous: bool = False) -> ExerciseSection:
+    """Return what the report says about one exercise."""
     grades = exercise.grades
     scores = [row.final_score for row in grades if row.final_score is not None]
     counts = Counter(row.status for row in grades)
-    section = _ExerciseSection(
+    section = ExerciseSection(
         title=exercise.title,
         statuses=", ".join(f"{count} {status}" for status, count in counts.most_common()),
         waiting=sum(row.score is not None for row in grades) - len(scores),
@@ -90,10 +91,7 @@ def _section(exercise: GradedExercise, *, is_anonymous: bool) -> _ExerciseSectio
             f"{len(scores)} marks, median {format_points(statistics.median(scores))} and mean "
             f"{format_points(statistics.fmean(scores))} of {format_points(exercise.maximum)}"
         )
-        section.charts.append(as_image(_histogram(scores, exercise.maximum), section.summary))
-    if section.hardest:
-        description = "The share of points lost in each check listed below"
-        section.charts.append(as_image(_loss_chart(section.hardest), description))
+        section.histogram = histogram(scores, exercise.maximum)
     return section
 
 
@@ -111,14 +109,15 @@ def _hardest_checks(grades: Sequence[Grade]) -> list[_CheckStatistics]:
                 name, title = row.with_edition(entry["name"]), row.with_edition(entry["title"])
                 check = checks.setdefault(name, _CheckStatistics(title))
                 check.shares.append(entry["score"] / entry["max"])
-                check.wrong.update(list(dict.fromkeys(loss["found"] for loss in entry["losses"])))
+                for found in dict.fromkeys(loss["found"] for loss in entry["losses"]):
+                    check.wrong[found].append(row)
         for number, answer in enumerate(row.written, 1):
             if answer.score is not None:
                 title = row.with_edition(f"written question {number}")
                 check = checks.setdefault(title, _CheckStatistics(title))
                 check.shares.append(answer.score / answer.points)
                 if answer.comment and answer.score < answer.points:
-                    check.wrong[answer.comment] += 1
+                    check.wrong[answer.comment].append(row)
     costly = [check for check in checks.values() if check.lost > 0]
     return sorted(costly, key=lambda check: -check.lost)[:_HARDEST]
 
@@ -164,32 +163,3 @@ def _variant_rows(grades: Sequence[Grade], min_students: int) -> list[tuple[str,
 
 def _counted(count: int, students: int) -> str:
     return "" if count == students else f" (for {count} of them)"
-
-
-def _histogram(scores: Sequence[float], maximum: float) -> Axes:
-    bin_width = 1.0 if 2 * _BINS >= maximum >= 3 else maximum / _BINS
-    counts: dict[float, int] = defaultdict(int)
-    for score in scores:
-        counts[int(score / bin_width + 1e-6) * bin_width] += 1
-    median = format_points(statistics.median(scores))
-    axes = new_axes(f"The median mark is {median} of {format_points(maximum)}")
-    axes.bar_label(axes.bar(list(counts), list(counts.values()), bin_width * 0.85, color=BLUE))
-    axes.set(
-        xlabel="points, rounded down",
-        ylabel="students",
-        xlim=(-0.7 * bin_width, maximum + 0.7 * bin_width),
-    )
-    axes.margins(y=0.12)
-    axes.locator_params(integer=True)
-    return axes
-
-
-def _loss_chart(checks: Sequence[_CheckStatistics]) -> Axes:
-    axes = new_axes(f"The hardest check lost {100 * checks[0].lost:.0f} % of its points")
-    bars = axes.barh(range(len(checks)), [100 * check.lost for check in checks], color=VERMILION)
-    axes.bar_label(bars, fmt="%.0f%%", padding=3)
-    titles = [shortened(check.title, 32) for check in checks]
-    axes.set_yticks(range(len(checks)), titles, parse_math=False)
-    axes.set(xlabel="% of the check's points lost", xlim=(0, 115))
-    axes.invert_yaxis()
-    return axes

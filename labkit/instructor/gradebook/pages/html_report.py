@@ -5,13 +5,6 @@ from __future__ import annotations
 from labkit.grading.reports.student_view import StudentView
 from labkit.instructor.gradebook.pages.page import render_page
 
-_STATES = {
-    "passed": "holds",
-    "partial": "holds in part",
-    "failed": "does not hold",
-    "broken": "could not be judged; that is not your fault",
-    "ungradable": "could not be checked on the grading machine",
-}
 _STATUSES = {
     "ok": "Everything that was checked holds.",
     "partial": "Some checks do not hold yet.",
@@ -36,5 +29,4 @@ def render(view: StudentView) -> str:
         shows_control_characters=False,
         view=view,
         explanation=explanation,
-        states=_STATES,
     )

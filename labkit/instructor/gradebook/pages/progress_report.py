@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from labkit.base.errors import InvalidParameter
-from labkit.instructor.gradebook.pages.charts import BLUE, VERMILION, Bar, bar_chart
+from labkit.instructor.gradebook.pages.charts import Bar, BarChart
 from labkit.instructor.gradebook.term import GradedExercise, grades_by_student
 from labkit.lessons.progress.export_file import (
     Prediction,
@@ -35,13 +35,13 @@ class StudentRow(NamedTuple):
 
 @dataclass(kw_only=True)
 class ClassProgress:
-    """What `templates/progress.html` shows. A chart is an HTML image, or "" if it has no bars."""
+    """What `templates/progress.html` shows. A chart without bars is None."""
 
     senders: int
     students: list[StudentRow]
-    position_chart: str
-    question_charts: list[str]
-    requirement_chart: str
+    position_chart: BarChart | None
+    question_charts: list[BarChart]
+    requirement_chart: BarChart | None
 
 
 def class_progress(
@@ -111,7 +111,7 @@ def _position(progress: Progress) -> str:
     return titles[-1] if titles else _NOT_STARTED
 
 
-def _positions(files: Sequence[Progress], quorum: int) -> str:
+def _positions(files: Sequence[Progress], quorum: int) -> BarChart | None:
     counts = Counter(map(_position, files))
     senders: Counter[str] = Counter()
     order = {}
@@ -121,14 +121,14 @@ def _positions(files: Sequence[Progress], quorum: int) -> str:
         order.update(indexes)
     titles = [title for title in counts if title == _NOT_STARTED or senders[title] >= quorum]
     titles.sort(key=lambda title: order.get(title, -1))
-    bars = [Bar(title, counts[title], BLUE) for title in titles]
+    bars = [Bar(title, counts[title]) for title in titles]
     if not bars:
-        return ""
+        return None
     title = "The furthest chapter in which a part is finished"
-    return bar_chart(title, bars[:_MAX_CHAPTERS], "students", is_wide=True)
+    return BarChart(title, bars[:_MAX_CHAPTERS], "students")
 
 
-def _questions(files: Sequence[Progress], quorum: int) -> Iterator[str]:
+def _questions(files: Sequence[Progress], quorum: int) -> Iterator[BarChart]:
     votes: dict[Prediction, Counter[int]] = defaultdict(Counter)
     wordings: dict[Prediction, Counter[str]] = defaultdict(Counter)
     for progress in files:
@@ -146,15 +146,15 @@ def _questions(files: Sequence[Progress], quorum: int) -> Iterator[str]:
         bars = []
         for index, choice in enumerate(question.choices):
             if index == question.expected:
-                bars.append(Bar(f"✓ {choice}", votes[question][index], BLUE))
+                bars.append(Bar(f"✓ {choice}", votes[question][index]))
             else:
-                bars.append(Bar(choice, votes[question][index], VERMILION))
+                bars.append(Bar(choice, votes[question][index], is_wrong=True))
         [(wording, _)] = wordings[question].most_common(1)
         title = f"{question.part} · {wording}"
-        yield bar_chart(title, bars, f"{count} of {votes[question].total()} students were wrong")
+        yield BarChart(title, bars, f"{count} of {votes[question].total()} students were wrong")
 
 
-def _requirements(files: Sequence[Progress], quorum: int) -> str:
+def _requirements(files: Sequence[Progress], quorum: int) -> BarChart | None:
     failures: dict[Requirement, list[int]] = defaultdict(list)
     for progress in files:
         own = {replace(entry, failures=0): entry.failures for entry in progress.requirements}
@@ -165,10 +165,10 @@ def _requirements(files: Sequence[Progress], quorum: int) -> str:
         if len(counts) >= quorum and any(counts):
             note = f", by {sum(map(bool, counts))} of {len(counts)} students"
             label = f"{requirement.part} · {requirement.title}"
-            bars.append(Bar(label, sum(counts), VERMILION, note))
+            bars.append(Bar(label, sum(counts), is_wrong=True, note=note))
     if not bars:
-        return ""
+        return None
     bars.sort(key=lambda bar: -bar.value)
     unit = f"failed attempts, at most {_MAX_FAILURES} for each student"
     title = "Failed attempts before a task was solved"
-    return bar_chart(title, bars[:_MAX_REQUIREMENTS], unit, is_wide=True)
+    return BarChart(title, bars[:_MAX_REQUIREMENTS], unit)
