@@ -1,4 +1,4 @@
-"""The pages on which one written question is marked across the class.
+"""A written question's answers across the class, for marking them.
 
 Names are folded away, and the order is that of the answers' digests, so marking is blind. Students
 with the same answer, such as a group or all who wrote nothing, are marked together, unless the
@@ -8,16 +8,14 @@ question is on an incident and they had different faults.
 from __future__ import annotations
 
 import hashlib
-import json
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from string import ascii_lowercase
 
 from labkit.grading.submissions.upgrade import CAUSE_QUESTION
 from labkit.grading.submissions.written import WrittenAnswer
 from labkit.instructor.gradebook.marks import written
 from labkit.instructor.gradebook.marks.grade import Grade
-from labkit.instructor.gradebook.pages.page import render_page
+from labkit.instructor.gradebook.record.facts import WrittenMark
 from labkit.instructor.gradebook.record.record import Record
 from labkit.records.course.incident_question import ANSWER_ID
 from labkit.records.course.pictures import DATA_URL
@@ -38,10 +36,6 @@ class AnswerGroup:
     @property
     def text(self) -> str:
         return self.answer.text or "(no answer)"
-
-    @property
-    def names(self) -> str:
-        return ", ".join(row.student for row in self.rows)
 
     @property
     def is_marked(self) -> bool:
@@ -75,8 +69,23 @@ def answer_groups(grades: Sequence[Grade]) -> dict[str, list[AnswerGroup]]:
     return result
 
 
-def render_marking(title: str, groups: Sequence[AnswerGroup], index: int, record: Record) -> str:
-    """Return the page for the answer `groups[index]`."""
+@dataclass(frozen=True, kw_only=True)
+class MarkingNotes:
+    """What helps to mark an answer."""
+
+    earlier: WrittenMark | None
+    """The mark of an earlier version of the answer."""
+    is_on_incident: bool
+    asks_for_cause: bool
+    quoted_share: float
+    has_twin: bool
+    rubric: list[tuple[float, str]]
+    reference: str
+    reference_pictures: list[str]
+
+
+def marking_notes(groups: Sequence[AnswerGroup], index: int, record: Record) -> MarkingNotes:
+    """Return the notes on the answer `groups[index]`."""
     group = groups[index]
     answer = group.answer
     reference = record.checks.solutions.get(answer.id, "")
@@ -84,22 +93,13 @@ def render_marking(title: str, groups: Sequence[AnswerGroup], index: int, record
     is_on_incident = answer.id == ANSWER_ID
     if is_on_incident and answer.text:  # one variant has other names for each seed
         reference = "\n\n".join(dict.fromkeys(row.incident_answer for row in group.rows))
-    rubric = dict(zip(ascii_lowercase, written.rubric(record, answer.id), strict=False))
-    return render_page(
-        "marking.html",
-        title=f"Written answers: {title}",
-        groups=groups,
-        group=group,
-        number=index + 1,
-        previous=groups[index - 1],
-        following=groups[(index + 1) % len(groups)],
+    return MarkingNotes(
         earlier=next((marks[-1] for marks in earlier if marks), None),
         is_on_incident=is_on_incident,
         asks_for_cause=CAUSE_QUESTION in answer.question,
         quoted_share=max(row.quoted_share for row in group.rows) if is_on_incident else 0,
         has_twin=any(other.answer.text == answer.text for other in groups if other is not group),
-        rubric=rubric,
-        rubric_json=json.dumps(rubric),
+        rubric=written.rubric(record, answer.id),
         reference=DATA_URL.sub("", reference).strip(),
         reference_pictures=DATA_URL.findall(reference),
     )

@@ -1,7 +1,7 @@
-"""The HTML pages in `templates/`: self-contained, without scripts or network access.
+"""Rendering the HTML pages in `templates/`. Those in `review/` are served, the others are files.
 
-Templates escape every value. Only charts, which `charts.as_image` has escaped, are marked `safe`,
-and the filter `markdown` escapes any HTML in its text.
+Templates escape every value. None is marked `safe`, and the filter `markdown` escapes any HTML in
+its text.
 """
 
 from __future__ import annotations
@@ -11,20 +11,18 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.output.sanitize import for_terminal
+from labkit.instructor.gradebook.marks.difference import mark_of
 from labkit.lessons.checks.report import format_points
 
 if TYPE_CHECKING:
     from jinja2 import Environment
 
+TEMPLATES = Path(__file__).with_name("templates")
+
 
 def render_page(template: str, *, shows_control_characters: bool = True, **values: object) -> str:
     """Render a template. Control characters are spelled out, since they can disguise a text."""
     return _environment(shows_control_characters).get_template(template).render(values)
-
-
-def render_message(title: str, *lines: object, review_url: str = "") -> str:
-    """Return a page with a paragraph for each line. `review_url` leads back from a refused form."""
-    return render_page("message.html", title=title, lines=lines, review_url=review_url)
 
 
 def shortened(value: str, limit: int) -> str:
@@ -38,7 +36,7 @@ def _environment(shows_control_characters: bool) -> Environment:
     from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
     environment = Environment(
-        loader=FileSystemLoader(Path(__file__).with_name("templates")),
+        loader=FileSystemLoader(TEMPLATES),
         autoescape=True,
         finalize=_printable if shows_control_characters else None,
         undefined=StrictUndefined,
@@ -48,7 +46,7 @@ def _environment(shows_control_characters: bool) -> Environment:
         auto_reload=False,
     )
     environment.filters.update(points=_points, percent="{:.0%}".format, shortened=shortened)
-    environment.filters.update(markdown=_markdown)
+    environment.filters.update(markdown=_markdown, mark=mark_of, sentence=_sentence, counted=_counted)
     return environment
 
 
@@ -66,3 +64,13 @@ def _printable(value: object) -> object:
 
 def _points(score: float | None, missing: str = "?") -> str:
     return missing if score is None else format_points(score)
+
+
+def _sentence(text: str) -> str:
+    """Turn a clause of an error message into a sentence."""
+    text = text if text.startswith("labkit") else text[:1].upper() + text[1:]
+    return text if text.endswith((".", "?", "!")) else f"{text}."
+
+
+def _counted(number: int, noun: str) -> str:
+    return f"{number:,} {noun}{'' if number == 1 else 's'}"

@@ -31,10 +31,11 @@ function leaveComment(event) {
 
 function acceptDrops() {
   const form = document.querySelector("form.drop");
-  const input = form?.querySelector("input");
-  if (!(form instanceof HTMLFormElement) || !input) return;
+  const input = form?.querySelector("[type=file]");
+  if (!(form instanceof HTMLFormElement && input instanceof HTMLInputElement)) return;
   const send = () => {
     if (!input.files?.length) return;
+    form.modified.value = [...input.files].map((file) => file.lastModified).join(" ");
     form.setAttribute("aria-busy", "true");
     form.submit();
   };
@@ -114,7 +115,7 @@ async function follow() {
     const start = performance.now();
     const response = await fetch(document.body.dataset.address ?? "").catch(() => null);
     if (!response?.ok) {
-      for (const line of all(".run [role=status]")) line.textContent = "labkit does not answer. Start it again to go on.";
+      for (const line of all(".run .step")) line.textContent = "labkit does not answer. Start it again to go on.";
       continue;
     }
     if (response.redirected) return location.assign(response.url); // the first case has come
@@ -127,27 +128,44 @@ async function follow() {
   }
 }
 
-let previews = 0;
+const previews = new WeakMap();
 
 /** Show whose marks a form would change, while it is filled in. */
 async function preview(form) {
-  const number = ++previews;
   const body = new URLSearchParams([...new FormData(form)].map(([key, value]) => [key, String(value)]));
   body.set("preview", "yes");
-  const html = await (await fetch(form.action, { method: "POST", body })).text();
-  if (number === previews) update(html, "#preview");
+  previews.set(form, body);
+  const html = await (await fetch(form.getAttribute("action") ?? "", { method: "POST", body })).text();
+  if (previews.get(form) === body) update(html, `#${form.dataset.previews}`);
+}
+
+/** Show another tab of a student's work, and keep what is typed above it. */
+async function swap(link) {
+  update(await (await fetch(link.href)).text(), "#work");
+  history.replaceState(null, "", link.href);
+  all("#work [aria-current]")[0]?.focus({ preventScroll: true });
+}
+
+function click(event) {
+  const heading = event.target.closest(".sortable th:has(button)");
+  if (heading) sortBy(heading, heading.getAttribute("aria-sort") === "ascending" ? "descending" : "ascending");
+  const link = event.target.closest("a[data-swaps]");
+  if (link && !(event.ctrlKey || event.metaKey || event.shiftKey)) {
+    event.preventDefault();
+    swap(link);
+  }
+  // A download leaves the page as it is, which then does not yet show that it was made.
+  const download = event.target.closest("[data-downloads]");
+  if (download) setTimeout(preview, POLL_MS, download.form);
 }
 
 addEventListener("keydown", leaveComment);
 addEventListener("keydown", pressKey);
-addEventListener("click", ({ target }) => {
-  const heading = target instanceof Element && target.closest(".sortable th:has(button)");
-  if (heading) sortBy(heading, heading.getAttribute("aria-sort") === "ascending" ? "descending" : "ascending");
-});
+addEventListener("click", click);
 addEventListener("input", ({ target }) => {
   if (!(target instanceof HTMLInputElement || target instanceof HTMLSelectElement)) return;
   if (target.type === "search") search();
-  else if (target.form?.matches("[data-previews]")) preview(target.form);
+  else if (target.form?.dataset.previews) preview(target.form);
 });
 // A refused form is shown at the address that took it. Reloading must not send it again.
 history.replaceState(null, "", (document.body.dataset.address ?? "") + location.hash);

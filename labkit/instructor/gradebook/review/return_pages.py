@@ -1,0 +1,72 @@
+"""The files that go back to the platform, with who is left out of each."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.instructor.gradebook.exports.stale import changed_since
+from labkit.instructor.gradebook.operations import returning
+from labkit.instructor.gradebook.operations.returning import Export
+from labkit.instructor.gradebook.publication import Publisher
+from labkit.instructor.gradebook.review.visit import Download, Reply, Visit
+
+
+@dataclass(frozen=True)
+class _Offer:
+    """An export as it would be now, or the `problem` that prevents it."""
+
+    export: Export | None = None
+    problem: LabkitError | None = None
+
+
+def _offer(make: Callable[[], Export]) -> _Offer:
+    try:
+        return _Offer(export=make())
+    except LabkitError as error:
+        return _Offer(problem=error)
+
+
+def _sheet(visit: Visit) -> Export:
+    return returning.filled_sheet(
+        visit.directory,
+        column=visit.typed("column"),
+        zero_missing="zero_missing" in visit.form,
+        replace="replace" in visit.form,
+    )
+
+
+def show_exports(visit: Visit) -> Reply:
+    if not visit.grades:
+        return visit.go("")
+    directory = visit.directory
+    with directory.reading() as state:
+        stored = returning.stored_sheet(directory) if directory.record.sheet else None
+        last, pending = {fact.kind: fact for fact in directory.record.exports}, len(state.pending)
+    platforms = [stored.platform] if stored else [row.origin.platform for row in visit.grades]
+    return visit.page(
+        "return",
+        pending=pending,
+        platform=next((name for name in platforms if name in ("moodle", "canvas")), ""),
+        stored=stored,
+        sheet=_offer(lambda: _sheet(visit)),
+        feedback=_offer(lambda: returning.feedback(directory, preview=True)),
+        exported={kind: (f.at, changed_since(f, visit.grades)) for kind, f in last.items()},
+    )
+
+
+def download_export(visit: Visit) -> Reply:
+    if "preview" in visit.form:
+        return show_exports(visit)
+    directory, kind = visit.directory, visit.typed("export")
+    if kind in ("csv", "xlsx"):
+        returning.finished_grades(directory)
+        publication = Publisher(directory).publish()
+        path = publication.table if kind == "csv" else publication.spreadsheet
+        return Download(f"{visit.exercise}.{kind}", path.read_bytes())
+    if kind not in ("sheet", "feedback"):
+        raise InvalidParameter(f"there is no export {kind!r}")
+    export = _sheet(visit) if kind == "sheet" else returning.feedback(directory)
+    returning.record_export(directory, export)
+    return Download(export.name, export.data)
