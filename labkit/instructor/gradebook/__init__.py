@@ -8,7 +8,7 @@ Suppose that Check showed Ada 8 of 10 points, her replay earns 6, and she is a d
 
 1. `labkit grade` (`grade_class`, `intake`) records her *upload* with its files, and its *replay*: 6
    points, with a reason for review that offers the 8. Her mark is *undecided*, and is not exported.
-2. `labkit gradebook review` (`cli`, `review_server`) shows the cell that failed only in the replay.
+2. `labkit gradebook review` (`cli`, `review`) shows the cell that failed only in the replay.
    The instructor gives the 8. The *decision* is recorded with the facts that it was about.
 3. `marks.marking.grade` finds her on the roster, picks the upload that counts, replaces 6 with 8,
    adds her written answers, and lets the `policy` deduct 1 point for the day. Her grade is 7.

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import importlib.util
 import os
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -43,11 +41,12 @@ TABLE = Tree(
     commands=(
         Command(
             "review",
-            "[OPTIONS] GRADES",
-            "Mark written answers and decide open cases, in a browser\n\nThe page is served on "
-            "127.0.0.1, at a secret address, until you press Ctrl-C.",
+            "[OPTIONS] [GRADES]",
+            "Grade downloads, decide cases and return the marks, in a browser\n\nWithout GRADES, "
+            "the page has the whole term of your course. It is served on 127.0.0.1,\nat a secret "
+            "address, until you press Ctrl-C.",
             "cli:review",
-            operands=(1, 1),
+            operands=(0, 1),
             flags="--port int | The port to listen on; by default, a free one",
         ),
         Command(
@@ -163,19 +162,11 @@ def main(argv: Sequence[str], selection: Selection) -> int:
 
 def review(call: Call) -> None:
     """Run `labkit gradebook review`."""
-    from labkit.instructor.gradebook.review_server import ReviewServer
+    from labkit.instructor.gradebook.review.server import ReviewServer
 
-    directory, port = GradeDirectory.existing(Path(call.args[0])), call.flags["port"]
-    if not 0 <= port <= 65535:
-        raise InvalidParameter(f"--port cannot be {port}", hint="give a number up to 65535")
-    grades = directory.grades()
-    counts = f"{sum(bool(row.review) for row in grades)} to review"
-    if unmarked := sum(row.unmarked for row in grades):
-        counts += f", {unmarked} written answers to mark"
-    with ReviewServer(directory, port) as server, suppress(KeyboardInterrupt):
-        print(f"{counts}. Open this address, and press Ctrl-C when you are done:")
-        print(server.url, flush=True)
-        server.serve_forever()
+    path = Path(call.args[0]) if call.args else None
+    with ReviewServer(path, call.selection, call.flags["port"]) as server:
+        server.serve_until_interrupted()
 
 
 def policy(call: Call) -> None:
@@ -323,11 +314,6 @@ def gradescope(call: Call) -> None:
 
 def report(call: Call) -> None:
     """Run `labkit gradebook report`."""
-    if importlib.util.find_spec("matplotlib") is None:
-        raise InvalidParameter(
-            "the report draws its charts with matplotlib, which is not installed",
-            hint="in labkit's source directory: pip install '.[grading]'",
-        )
     exercises: dict[str, GradedExercise] = {}
     for path in call.args:
         directory = GradeDirectory.existing(Path(path))

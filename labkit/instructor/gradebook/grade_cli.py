@@ -42,7 +42,7 @@ same command resumes where it stopped. To try it without students: labkit grade 
 --out string         | The directory for grades and reports
 --resume             | Keep results of an earlier run whose files have not changed (default true)
 --roster string      | The list of the class: Moodle's worksheet, Canvas' gradebook or another CSV file
---sample             | Write six sample submissions to --out or sample-class, grade them and open the results
+--sample             | Write six sample submissions to --out or sample-class, grade them and open the review page
 --scheduler string   | The address of a Dask scheduler whose workers run the notebooks, such as tcp://HOST:8786
 --seed string        | A seed to replace every notebook's own, or "each" to require a different one in each notebook
 --submissions string | The submissions: a platform's zip file, STUDENT/EXERCISE/NAME.ipynb, or a flat directory
@@ -150,7 +150,7 @@ def _grade_sample(options: Options) -> int:
     sample_class.write_submissions(options.submissions, exercise)
     status = grade_class(replace(options, exercise=exercise, due=options.due or sample_class.DUE))
     if status == 0:
-        sample_class.show_results(options.out)
+        sample_class.show_results(options.out, options.selection)
     return status
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from importlib.util import find_spec
 from pathlib import Path
 
 from labkit.base.files.stored_file import locked, replace_file
@@ -14,7 +13,6 @@ from labkit.instructor.gradebook.exports.stale import withdraw_stale_exports
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.marks.grade import Grade
 from labkit.instructor.gradebook.pages.class_report import render_class_report
-from labkit.instructor.gradebook.pages.review_page import render_review
 from labkit.instructor.gradebook.record.facts import Exported
 from labkit.instructor.gradebook.tables import Gradebook
 from labkit.instructor.gradebook.term import GradedExercise
@@ -27,7 +25,6 @@ class Publication:
     grades: list[Grade]
     table: Path
     spreadsheet: Path
-    review_page: Path
     exercise_report: Path | None
     similar: int
     edited: set[str]
@@ -76,9 +73,9 @@ class Publisher:
             book = Gradebook(out, directory.title, files)
             self._write_reports(book, files, grades)
             table, spreadsheet = book.write_tables(grades)[0], book.write_spreadsheet(grades)
-            page = render_review(directory.title, out.resolve(), grades, pairs, directory.record)
-            review, report = files.write(out / "review.html", page), None
-            if grades and find_spec("matplotlib"):
+            files.remove(out / "review.html")  # an earlier labkit's, with the marks of that time
+            report = None
+            if grades:
                 exercise = GradedExercise(directory.title, grades, directory.progress())
                 report = files.write(out / "exercise-report.html", render_class_report([exercise]))
             replace_file(self._marker, number, durable=False)
@@ -87,7 +84,6 @@ class Publisher:
             grades=grades,
             table=table,
             spreadsheet=spreadsheet,
-            review_page=review,
             exercise_report=report,
             similar=len(pairs),
             edited=files.changed,

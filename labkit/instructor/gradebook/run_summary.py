@@ -70,10 +70,11 @@ def _open_matters(publication: Publication, out: Path) -> Iterator[str]:
         if names := [row.student for row in grades if has_reason(row.review, kind)]:
             yield f"{len(names)} {text}: {', '.join(names)}"
     review = sum(bool(row.review) for row in grades)
+    command = f"labkit gradebook review {quote(str(out))}"
     if review or publication.similar:
-        yield f"{review} to review, {publication.similar} similar: {publication.review_page}"
+        yield f"{review} to review, {publication.similar} similar: {command}"
     if unmarked := sum(row.unmarked for row in grades):
-        yield f"{unmarked} written answers to mark: labkit gradebook review {quote(str(out))}"
+        yield f"{unmarked} written answers to mark: {command}"
     yield f"grades: {publication.table}"
     yield f"spreadsheet with reasons and points per check: {publication.spreadsheet}"
     if publication.exercise_report:

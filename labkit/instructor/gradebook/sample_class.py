@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import os
-import webbrowser
+import sys
 from collections.abc import Mapping
 from copy import deepcopy
 from pathlib import Path
@@ -12,6 +11,7 @@ from shlex import quote
 from labkit.base.errors import Conflict
 from labkit.base.files.written_files import WrittenFiles
 from labkit.base.output.sanitize import for_terminal
+from labkit.client.selection import Selection
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.report import format_points
@@ -131,25 +131,18 @@ def _notebook(exercise: Exercise, answers: Mapping[str, str]) -> str:
     return serialize(document)
 
 
-def show_results(out: Path) -> None:
-    """Print the marks, and open the class report with the review and one feedback."""
+def show_results(out: Path, selection: Selection) -> None:
+    """Print the marks, and open the instructor's page unless a script is running this."""
     directory = GradeDirectory.existing(out.resolve())
     grades = directory.grades()
     print()
     for row in grades:
         points = "no mark" if row.score is None else f"{format_points(row.score)} of {row.max:g}"
         print(for_terminal(f"{row.student:20} {points:>9}  {'; '.join(row.review)}".rstrip()))
-    pages = {
-        "class report": directory.path / "exercise-report.html",
-        "review": directory.path / "review.html",
-        "a student's feedback": directory.path / "reports" / "sample-partly-right.html",
-    }
     print()
-    pages = {title: path for title, path in pages.items() if path.exists()}
-    for title, path in pages.items():
-        print(f"{title}: {path.as_uri()}")
-    print(f"to decide the cases: labkit gradebook review {quote(str(out))}", flush=True)
-    # Without a desktop, Python would start a text browser in this terminal.
-    if any(map(os.getenv, ("BROWSER", "DISPLAY", "WAYLAND_DISPLAY"))):
-        for path in pages.values():
-            webbrowser.open_new_tab(path.as_uri())
+    if sys.stdin.isatty() and sys.stdout.isatty():
+        from labkit.instructor.gradebook.review.server import ReviewServer
+
+        with ReviewServer(out, selection) as server:
+            server.serve_until_interrupted()
+    print(f"to open the page on this class: labkit gradebook review {quote(str(out))}")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from labkit.instructor.gradebook.lms.roster import fold
 from labkit.instructor.gradebook.marks.grade import ABSENT, Grade
@@ -46,6 +47,19 @@ def grades_by_student(exercises: Sequence[GradedExercise]) -> list[dict[int, Gra
     return list(students.values())
 
 
+class TermRow(NamedTuple):
+    """A student's cells in the table, and their grades by the index of the exercise."""
+
+    cells: tuple[str, ...]
+    grades: dict[int, Grade]
+
+
+def term_rows(exercises: Sequence[GradedExercise]) -> list[TermRow]:
+    """Return a row for each student, sorted by name."""
+    rows = [TermRow(_row(own, len(exercises)), own) for own in grades_by_student(exercises)]
+    return sorted(rows, key=lambda row: (fold(row.cells[0]), row.cells))
+
+
 def term_table(
     exercises: Sequence[GradedExercise],
 ) -> tuple[tuple[str, ...], list[tuple[str, ...]]]:
@@ -55,8 +69,7 @@ def term_table(
         *(f"{e.grades[0].exercise} ({format_points(e.maximum)})" for e in exercises),
         f"total ({format_points(sum(exercise.maximum for exercise in exercises))})",
     )
-    rows = [_row(grades, len(exercises)) for grades in grades_by_student(exercises)]
-    return headings, sorted(rows, key=lambda row: (fold(row[0]), row))
+    return headings, [row.cells for row in term_rows(exercises)]
 
 
 def _name(row: Grade) -> str:

@@ -46,7 +46,9 @@ def _environment(shows_control_characters: bool) -> Environment:
         auto_reload=False,
     )
     environment.filters.update(points=_points, percent="{:.0%}".format, shortened=shortened)
-    environment.filters.update(markdown=_markdown, mark=mark_of, sentence=_sentence, counted=_counted)
+    environment.filters.update(
+        markdown=_markdown, mark=mark_of, sentence=_sentence, counted=_counted
+    )
     return environment
 
 

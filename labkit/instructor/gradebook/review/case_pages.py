@@ -135,7 +135,9 @@ def show_like_cases(visit: Visit) -> Reply:
             outcome = cases.decide(visit.directory, keys, choice, preview=True)
             after = {change.student: change.after for change in outcome.changes}
             taken = (case for case in like if case.student not in outcome.refused)
-            if given := {case.student: after.get(case.student, mark_of(case.row)) for case in taken}:
+            if given := {
+                case.student: after.get(case.student, mark_of(case.row)) for case in taken
+            }:
                 marks[choice] = label, given
     return visit.page(
         "together", like=like, marks=marks, comments=cases.used_comments(visit.directory)

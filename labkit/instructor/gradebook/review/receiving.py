@@ -31,7 +31,9 @@ async def received_files(request: web.Request, inbox: Inbox) -> AsyncIterator[Ba
         try:
             await _read_parts(request, batch)
         except (ValueError, HttpProcessingError):
-            raise InvalidParameter("the files did not arrive whole", hint="drop them again") from None
+            raise InvalidParameter(
+                "the files did not arrive whole", hint="drop them again"
+            ) from None
         if not (batch.download or batch.sheet):
             raise InvalidParameter("no file was chosen")
         yield batch

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.instructor.gradebook.exports.grade_sheet import assignment_columns
 from labkit.instructor.gradebook.exports.stale import changed_since
 from labkit.instructor.gradebook.operations import returning
 from labkit.instructor.gradebook.operations.returning import Export
@@ -50,6 +51,7 @@ def show_exports(visit: Visit) -> Reply:
         pending=pending,
         platform=next((name for name in platforms if name in ("moodle", "canvas")), ""),
         stored=stored,
+        columns=assignment_columns(stored) if stored else [],
         sheet=_offer(lambda: _sheet(visit)),
         feedback=_offer(lambda: returning.feedback(directory, preview=True)),
         exported={kind: (f.at, changed_since(f, visit.grades)) for kind, f in last.items()},
