@@ -18,6 +18,7 @@ import pytest
 from labkit.client.selection import Selection
 from labkit.instructor.gradebook.grade_cli import main
 from tests.lab.grading.conftest import namespaces_missing
+from tests.unit.instructor.gradebook.review.instructor import opened
 
 from . import tiny
 
@@ -377,18 +378,16 @@ def test_a_late_submission_with_its_own_module_and_seed_is_added(
 @pytest.mark.id_range
 @pytest.mark.busybox
 @pytest.mark.usefixtures("exercise")
-def test_the_sample_class_is_graded_and_shown(tmp_path, monkeypatch):
-    pages = []
-    monkeypatch.setenv("DISPLAY", ":0")
-    monkeypatch.setattr("webbrowser.open_new_tab", pages.append)
+def test_the_sample_class_is_graded_and_shown(tmp_path):
     assert (
         main(["--sample", "--out", str(tmp_path)], Selection.from_environment()) == 2
     )  # it holds other files
     assert main(["--sample", "--out", str(tmp_path / "new")], Selection.from_environment()) == 0
     table = (tmp_path / "new/grades/grades.csv").read_text("utf-8-sig").splitlines()
     assert [row["score"] for row in csv.DictReader(table)] == ["0", "2", "2", "2", "7", "10"]
-    report, review, feedback = (Path(page.removeprefix("file://")).read_text() for page in pages)
-    assert "Sample class" in report
-    assert "handed in late" in review
-    assert "as: sample-copied-1" in review
+    with opened(tmp_path / "new/grades") as instructor:
+        assert "Sample class" in instructor.html
+        assert "Handed in late" in instructor.student("sample-late").text
+        assert "as: sample-copied-1" in instructor.student("sample-copied-2").text
+        feedback = instructor.student("sample-partly-right").follow("Student's report").text
     assert "the shop is repaired" in feedback

@@ -12,11 +12,11 @@ from labkit.grading.handin.hint_counts import EXPLAIN, count_hint
 from labkit.grading.submissions.given_cells import notebook_seed
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.pages.marking_page import answer_groups
-from labkit.instructor.gradebook.review_server import ReviewServer
 from labkit.practice.drills.incident import drill_of
 from labkit.records.course.incident_question import ANSWER_ID
 from labkit.records.course.notebook_file import read_notebook
 from tests.tools import incidents
+from tests.unit.instructor.gradebook.review.instructor import opened
 
 NAME = "07-volumes"
 
@@ -70,8 +70,8 @@ def test_a_course_asks_for_an_explanation(tmp_path):
     assert (early.score, early.max, early.written) == (10, 10, [])
     assert not [reason for reason in early.review if "own code" in reason or "seed" in reason]
     assert (late.score, late.max) == (10, 12)
-    with ReviewServer(directory) as server:
-        page = server.render_answer(answer_groups([late])[ANSWER_ID][0].key)
+    with opened(directory.path) as instructor:
+        page = instructor.get(f"answers/{answer_groups([late])[ANSWER_ID][0].key}").text
     app = drill_of("volumes", seeds["late"]).values["app"]
     assert "What to look for" in page
     assert app in page

@@ -5,13 +5,14 @@ from dataclasses import asdict, replace
 import pytest
 
 from labkit.grading.review_reason import ReasonKind, ReviewReason
-from labkit.instructor.gradebook.pages.review_page import render_review
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.lessons.checks.checks import Check, Verdict
 from labkit.practice.exam.left_state import compare_with_state, judge_state, pack_state
 from labkit.records.course.notebook_file import notebook_cell, notebook_text
 from tests.lab.grading import tiny
 from tests.unit.grading.fake_labs import SOLVED, submission, tiny_grader
-from tests.unit.instructor.gradebook.records import Book
+from tests.unit.instructor.gradebook.records import save
+from tests.unit.instructor.gradebook.review.instructor import student_page
 
 
 @pytest.fixture
@@ -58,8 +59,8 @@ def test_a_state_withholds_a_mark_and_earns_none(grader, tmp_path, passed):
     compare_with_state(result, left(grader.exercise, verdicts(passed=passed)), "")
     assert (result.score, result.saved_score) == (None if passed else replayed, None)
     result.review = [ReviewReason(ReasonKind.OTHER, result.reason)]
-    book = Book(result)
-    assert "As the student left it" in render_review("", tmp_path, book.grades(), [], book.record)
+    save(GradeDirectory(tmp_path / "grades"), result)
+    assert "As the student left it" in student_page(tmp_path / "grades", result.student)
 
 
 def test_a_damaged_or_copied_state_is_no_evidence(grader):
@@ -74,8 +75,8 @@ def test_a_hostile_state_is_bounded_and_escaped(grader, tmp_path):
     result = grader.grade(submission("pass"))
     compare_with_state(result, left(grader.exercise, pack_state({"verdicts": [forged] * 999})), "")
     result.review = [ReviewReason(ReasonKind.OTHER, "listed")]
-    book = Book(result)
-    page = render_review("", tmp_path, book.grades(), [], book.record).encode()
+    save(GradeDirectory(tmp_path / "grades"), result)
+    page = student_page(tmp_path / "grades", result.student).encode()
     assert (page.count(b"<script>"), page.count(b"&lt;script")) == (0, 50)
 
 

@@ -20,9 +20,7 @@ from labkit.instructor.authoring.exercise.undefined_names import undefined_names
 from labkit.instructor.authoring.toml_text import toml_lines
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.pages.page import render_page
-from labkit.instructor.gradebook.pages.review_page import STUDENT_PAGE, case_key, render_student
 from labkit.instructor.gradebook.result_details import answered_levels
-from labkit.instructor.gradebook.review_server import ReviewServer
 from labkit.lessons.checks.exercise import Exercise
 from labkit.practice.drills.variants import find_offer
 from labkit.records.course.course_copy import MARK
@@ -35,6 +33,7 @@ from tests.support.exercises import solution_text
 from tests.unit.grading.conftest import classroom  # noqa: F401 - a fixture
 from tests.unit.instructor.authoring.test_own_course import change
 from tests.unit.instructor.gradebook.pages.pages import parse, text
+from tests.unit.instructor.gradebook.review.instructor import opened, student_page
 from tests.unit.instructor.gradebook.test_gradebook import rows
 
 pytestmark = pytest.mark.long
@@ -332,7 +331,7 @@ def test_an_undecided_mark_is_undecided_in_every_table(room):
     with zipfile.ZipFile("grades/grades.xlsx") as sheet:
         assert ">undecided<" in sheet.read("xl/sharedStrings.xml").decode()
     assert "not decided yet" in Path("grades/reports/bo.html").read_text()
-    assert "bo 4 of 5, undecided" in text(parse(Path("grades/review.html").read_text()))
+    assert "bo 4 undecided (maximum 5)" in text(parse(student_page(Path("grades"), "bo")))
     room.labkit("gradebook", "report", "grades")
     assert "bo,,?,0" in Path("class-report.term.csv").read_text()
     students = "".join(f"{name},{number},,{name},A,\n" for number, name in enumerate(grades(), 1))
@@ -352,13 +351,10 @@ def test_an_undecided_mark_is_undecided_in_every_table(room):
 def test_any_students_answers_can_be_read_and_marked_on_the_review_page(room):
     hand_in_three(room)
     room.grade()
-    with ReviewServer(GradeDirectory(Path("grades"))) as server:
-        ada, _, _ = parse(server.render()).findall(".//p[@class='students']/a")
-        row = server.find(ada.get("href").removeprefix(STUDENT_PAGE))
-        ada = parse(render_student(row, server.directory.path, server.directory.record))
-        assert "both words are there: 1 of 2" in text(ada)
-        assert "['cat', 'hen']" in text(ada.find(".//div/pre"))
-        server.decide({"case": [case_key(grades()["ada"])], "choice": ["points"], "points": ["5"]})
+    with opened() as instructor:
+        assert "both words are there 1 of 2" in instructor.follow("ada").text
+        assert "['cat', 'hen']" in text(instructor.page.find(".//div[@class='level']/pre"))
+        instructor.press("Set", points="5")
     assert room.scores["ada"] == "5"
 
 

@@ -50,7 +50,7 @@ def test_a_damaged_or_missing_notebook_gets_no_score_and_is_listed_for_review(cl
     classroom.grade()
     assert classroom.scores == {"ada": "5", "bo": "", "cy": ""}
     assert [text.split(":")[0] for text in classroom.review.values()] == ["unreadable", "missing"]
-    assert f"2 to review, 0 similar: {Path.cwd()}/grades/review.html" in classroom.out
+    assert "2 to review, 0 similar: labkit gradebook review grades" in classroom.out
 
 
 def test_a_second_run_grades_only_what_has_changed(classroom):

@@ -23,6 +23,7 @@ from labkit.instructor.gradebook.record.facts import Deadline, Upload
 from labkit.instructor.gradebook.resemblance import similar_pairs
 from labkit.instructor.gradebook.term import GradedExercise, term_table
 from tests.unit.instructor.gradebook.records import Book, mark, save, save_roster
+from tests.unit.instructor.gradebook.review.instructor import student_page
 from tests.unit.instructor.gradebook.test_gradebook import result, rows
 
 pytestmark = pytest.mark.long
@@ -199,7 +200,7 @@ def test_a_mark_by_hand_reaches_every_output_and_survives_new_results(directory,
     save(directory, submitted("moodle", 2, "Ada Quill", score=1.0), work="others")
     run("mark", directory, "Gil Hart_3", "1")
     assert [row["score"] for row in rows(directory.path / "grades.csv")] == ["1.5", "", "1"]
-    assert "other files were handed in" in (directory.path / "review.html").read_text()
+    assert "Other files were handed in" in student_page(directory.path, "Ada Quill_2")
     run("mark", directory, "Ada Quill_2")
     assert rows(directory.path / "grades.csv")[1]["score"] == "3.5"
     (tmp_path / "sheet.csv").write_bytes(MOODLE.format("", "", "").encode())
@@ -259,9 +260,9 @@ def test_gradescope_gets_the_points_but_not_the_hidden_checks(directory):
 def test_the_instructors_pages_keep_students_text_as_text(directory, tmp_path):
     run("mark", directory, "1")
     run("report", directory, "-o", str(tmp_path / "r.html"))
-    review, report = (p.read_text() for p in (directory.path / "review.html", tmp_path / "r.html"))
-    assert ("&lt;script&gt;" in review, "<script" in review) == (True, False)
-    assert ("&lt;i&gt;" in report, report.count("data:image/svg+xml")) == (True, 2)
+    review, report = student_page(directory.path, "Ada Quill_2"), (tmp_path / "r.html").read_text()
+    assert ("&lt;script&gt;" in review, "<script>" in review) == (True, False)
+    assert ("&lt;i&gt;" in report, "<i>" in report) == (True, False)
     assert [row["03-walls (4)"] for row in rows(tmp_path / "r.term.csv")] == ["1.5", "?", "–"]
 
 

@@ -3,6 +3,8 @@
 import json
 import zipfile
 from pathlib import Path
+from urllib.error import HTTPError
+from urllib.request import ProxyHandler, build_opener
 
 import pytest
 
@@ -11,7 +13,6 @@ from labkit.client.selection import Selection
 from labkit.grading.review_reason import ReasonKind, ReviewReason
 from labkit.instructor.gradebook import cli as gradebook_cli
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
-from labkit.instructor.gradebook.review_server import ReviewServer
 from tests.unit.instructor.gradebook.records import save, save_roster
 from tests.unit.instructor.gradebook.test_grade_sheets import ADAS, MOODLE, roster, submitted
 from tests.unit.instructor.gradebook.test_gradebook import result
@@ -155,17 +156,22 @@ def test_report_names_its_two_files(grades, gradebook):
     assert "No marks yet" in Path("class-report.html").read_text()
 
 
-def test_review_prints_the_address_and_serves_until_ctrl_c(grades, gradebook, monkeypatch):
-    addresses = []
+def test_review_opens_a_browser_once_and_serves_until_ctrl_c(grades, gradebook, monkeypatch):
+    landed = []
 
-    def serve_forever(server):
-        addresses.append(server.url)
+    def open_new_tab(address):
+        browser = build_opener(ProxyHandler({}))
+        with browser.open(address) as page:
+            landed.extend([address, page.url])
+        with pytest.raises(HTTPError, match="403") as again:
+            browser.open(address)
+        again.value.close()
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(ReviewServer, "serve_forever", serve_forever)
+    monkeypatch.setenv("DISPLAY", ":0")
+    monkeypatch.setattr("webbrowser.open_new_tab", open_new_tab)
     save(grades, result(student="bo", review=[ReviewReason(ReasonKind.OTHER, "a reason")]))
-    summary, address = gradebook("review")
-    assert summary.startswith("1 to review")
-    assert addresses == [address]
-    with pytest.raises(InvalidParameter, match="--port cannot be 65536"):
+    _, address = gradebook("review")
+    assert [page.startswith(address) for page in landed] == [False, True]
+    with pytest.raises(InvalidParameter, match="cannot listen on port 65536"):
         gradebook("review", "--port", "65536")

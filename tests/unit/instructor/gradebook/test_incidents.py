@@ -18,10 +18,8 @@ from labkit.grading.submissions.upgrade import CAUSE_QUESTION
 from labkit.instructor.gradebook import grade_class
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.pages.marking_page import answer_groups
-from labkit.instructor.gradebook.pages.review_page import case_key
 from labkit.instructor.gradebook.record.contents import work_digest
 from labkit.instructor.gradebook.record.facts import Replay
-from labkit.instructor.gradebook.review_server import ReviewServer
 from labkit.instructor.gradebook.upgrade import earlier_work_digests
 from labkit.lessons.checks.checks import expect
 from labkit.lessons.checks.exercise import Exercise
@@ -36,6 +34,7 @@ from labkit.records.course.judged_by import JudgedBy
 from labkit.records.labs.incident_records import VariantRecord
 from tests.unit.grading.fake_labs import FakeLabs, InProcessLab
 from tests.unit.instructor.gradebook.pages.pages import parse, text
+from tests.unit.instructor.gradebook.review.instructor import opened
 from tests.unit.instructor.gradebook.test_grade_sheets import MOODLE
 from tests.unit.instructor.gradebook.test_gradebook import rows
 
@@ -323,9 +322,13 @@ def test_a_goal_that_the_next_release_adds_is_held_against_no_earlier_work(cours
 
 def marking_pages():
     directory = GradeDirectory(Path("grades"))
-    with ReviewServer(directory) as server:
-        groups = answer_groups(directory.grades())[ANSWER_ID]
-        return {group.names: text(parse(server.render_answer(group.key))) for group in groups}
+    with opened() as instructor:
+        return {
+            ", ".join(row.student for row in group.rows): instructor.get(
+                f"answers/{group.key}"
+            ).text
+            for group in answer_groups(directory.grades())[ANSWER_ID]
+        }
 
 
 def test_one_text_for_two_faults_is_marked_separately_and_listed(course):
@@ -341,9 +344,9 @@ def test_one_text_for_two_faults_is_marked_separately_and_listed(course):
     assert sorted(pages) == ["ada, bo", "cy", "di, ed"]
     assert "Variant: volumes-owner" in pages["cy"]
     assert "Variant: volumes-owner" not in pages["ada, bo"]
-    with ReviewServer(GradeDirectory(Path("grades"))) as server:
+    with opened() as instructor:
         [group] = answer_groups([results["cy"]])[ANSWER_ID]
-        server.mark_answer(group.key, {"points": ["2"]})
+        instructor.get(f"answers/{group.key}").press("Save", points="2")
     assert [grades()[name].written[0].score for name in ("ada", "bo", "cy")] == [None, None, 2]
 
 
@@ -377,8 +380,8 @@ def test_give_0_decides_a_case_whole(course):
     Path("handed-in/Ada Quill_1_assignsubmission_file").mkdir(parents=True)
     Path(f"handed-in/Ada Quill_1_assignsubmission_file/{NAME}.ipynb").write_text("a wrong upload")
     [row] = grades(course).values()
-    with ReviewServer(GradeDirectory(Path("grades"))) as server:
-        server.decide({"case": [case_key(row)], "choice": ["zero"]})
+    with opened() as instructor:
+        instructor.get("cases").press("Give 0")
     for options in ((), ("--no-resume",)):
         [row] = grades(course, *options).values()
         assert (row.score, row.max, row.unmarked, row.review) == (0, 6, 0, [])

@@ -15,6 +15,7 @@ from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.marks.decisions import choices, chosen
 from labkit.instructor.gradebook.marks.history import history
 from tests.lab.grading import tiny
+from tests.unit.instructor.gradebook.review.instructor import opened
 
 FIVE, FOUR, THREE = (f"record('words', {words})" for words in (["cat", "dog"], ["cat"], []))
 WORKSHEET = (
@@ -287,7 +288,8 @@ def test_a_file_that_is_nobodys_is_named(classroom):
     Path("handed-in/notes.txt").write_text("whose?")
     classroom.grade()
     assert "not graded, as the review page explains: notes.txt" in classroom.out
-    assert "notes.txt" in Path("grades/review.html").read_text()
+    with opened() as instructor:
+        assert "notes.txt" in instructor.text
 
 
 def test_the_report_of_a_row_that_has_gone_goes_too(classroom):

@@ -7,10 +7,9 @@ from pathlib import Path
 import pytest
 
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
-from labkit.instructor.gradebook.review_server import ReviewServer
 from labkit.records.course.pictures import source_with_pictures
 from tests.lab.grading import tiny
-from tests.unit.instructor.gradebook.pages.pages import parse, text
+from tests.unit.instructor.gradebook.review.instructor import opened, student_page
 from tests.unit.instructor.gradebook.test_gradebook import rows
 
 pytestmark = pytest.mark.long
@@ -50,11 +49,10 @@ def answers():
 def mark(student, **typed):
     """Submit the form of a student's answer, and return the text of its page."""
     digest = answers()[student].digest
-    with ReviewServer(GradeDirectory(Path("grades"))) as server:
-        page = parse(server.render_answer(digest))
-        form = {field.get("name"): field.get("value") for field in page.iter("input")} | typed
-        server.mark_answer(digest, {name: [value] for name, value in form.items() if value})
-    return text(page)
+    with opened() as instructor:
+        page = instructor.get(f"answers/{digest}").text
+        instructor.press("Save", **typed)
+    return page
 
 
 @pytest.mark.parametrize("metadata", [TAG, NBGRADER])
@@ -63,7 +61,7 @@ def test_a_written_answer_reaches_every_total_and_report(classroom, metadata):
     hand_in(classroom, metadata, ada="<b>Browsers</b> assume it.")
     assert "1 written answers to mark" in classroom.out
     assert "not marked yet" in classroom.review["ada"]
-    assert "&lt;b&gt;Browsers" in Path("grades/review.html").read_text()
+    assert "&lt;b&gt;Browsers" in student_page(Path("grades"), "ada")
     page = mark("ada", points="2,5", comment="Name the scheme.")
     assert "Why port 80? Your solution By convention." in page
     (row,) = rows(Path("grades/grades.csv"))
@@ -161,9 +159,8 @@ def test_different_pictures_are_shown_and_marked_separately(classroom):
     hand_in(classroom, ada=pasted("AAAA"), bo=pasted(["BB\n", "BB"]), cy=pasted('"><script>'))
     mark("ada", points="3")
     assert [answer.score for answer in answers().values()] == [3, None, None]
-    page = Path("grades/review.html").read_text()
-    assert re.findall('<img src="data:image/png;base64,(.*?)"', page) in (
-        ["AAAA", "BBBB"],
-        ["BBBB", "AAAA"],
-    )
+    with opened() as instructor:
+        pages = [instructor.get(f"answers/{answer.digest}").html for answer in answers().values()]
+    pictures = [re.findall('<img src="data:image/png;base64,(.*?)"', page) for page in pages]
+    assert pictures == [["AAAA"], ["BBBB"], []]
     assert source_with_pictures(pasted("AAAA")[0]) == "![](data:image/png;base64,AAAA)"

@@ -1,8 +1,6 @@
 """The class report and the term's table ("The class report" in docs/gradebook.md)."""
 
-import base64
 from dataclasses import replace
-from xml.etree import ElementTree
 
 import pytest
 
@@ -37,12 +35,6 @@ def graded(student, *wrong_results, **changes):
     return result(student=student, score=score, max=3, report={"checks": checks}, **changes)
 
 
-def labels(image):
-    """Return each text of a chart with its distance from the top."""
-    svg = ElementTree.fromstring(base64.b64decode(image.get("src").partition(",")[2]))
-    return {label.text: float(label.get("y", 0)) for label in svg.iterfind(".//{*}text")}
-
-
 def test_the_report_shows_the_marks_and_the_hardest_checks_with_their_wrong_results():
     grades = [
         graded("ada", "", "empty"),
@@ -54,16 +46,14 @@ def test_the_report_shows_the_marks_and_the_hardest_checks_with_their_wrong_resu
     report = parse(render_class_report([GradedExercise("Volumes", grades)]))
     assert "5 marks, median 2 and mean 2.2 of 3" in text(report)
     assert table(report.find(".//table")) == [
-        [LONG_TITLE, "75%", "2 × no volume 1 × empty"],
-        ["端口", "25%", "1 × 8080"],
+        [LONG_TITLE, "75%", "2 × no volume bo · cy 1 × empty ada"],
+        ["端口", "25%", "1 × 8080 bo"],
     ]
-    marks, losses = map(labels, report.iter("img"))
-    assert {"The median mark is 2 of 3", "students"} <= marks.keys()
-    assert not [label for label in marks if "." in label]  # neither half students nor half points
-    (shortened,) = (label for label in losses if label.endswith("…"))
-    assert LONG_TITLE.startswith(shortened[:-1])
-    assert losses[shortened] < losses["端口"]
-    assert losses["75%"] < losses["25%"] < losses["% of the check's points lost"]
+    assert [bar.get("width") for bar in report.iterfind(".//td/svg/rect")] == ["75%", "25%"]
+    histogram = report.find(".//figure/svg").get("aria-label")
+    assert histogram == "1 points: 1. 2 points: 2. 3 points: 2. "
+    anonymous = render_class_report([GradedExercise("Volumes", grades)], is_anonymous=True)
+    assert table(parse(anonymous).find(".//table"))[0] == [LONG_TITLE, "75%", "2 × no volume"]
 
 
 def test_an_empty_result_is_named():
@@ -71,14 +61,14 @@ def test_an_empty_result_is_named():
     [failed] = [check for check in ada.checks if check["losses"]]
     failed["losses"][0]["found"] = ""
     report = parse(render_class_report([GradedExercise("Volumes", [ada])]))
-    assert table(report.find(".//table")) == [[LONG_TITLE, "100%", "1 × nothing"]]
+    assert table(report.find(".//table")) == [[LONG_TITLE, "100%", "1 × nothing ada"]]
 
 
 def test_the_hardest_checks_are_shown_before_written_answers_are_marked():
     grades = [graded("ada", "", "empty", written=[WrittenAnswer("why", "Why?", 2)])]
     report = parse(render_class_report([GradedExercise("Volumes", grades)]))
     assert "No marks yet" in text(report)
-    assert table(report.find(".//table")) == [[LONG_TITLE, "100%", "1 × empty"]]
+    assert table(report.find(".//table")) == [[LONG_TITLE, "100%", "1 × empty ada"]]
 
 
 def test_the_report_counts_decisions_and_not_accidents_of_the_replay():
@@ -92,7 +82,7 @@ def test_the_report_counts_decisions_and_not_accidents_of_the_replay():
     ]
     report = parse(render_class_report([GradedExercise("Volumes", grades)]))
     assert "reviewed or marked them: 1. 3 marks, median 2.5" in text(report)
-    assert table(report.find(".//table")) == [[LONG_TITLE, "50%", "1 × empty"]]
+    assert table(report.find(".//table")) == [[LONG_TITLE, "50%", "1 × empty given the saved mark"]]
 
 
 def student(label, score, platform="moodle", **identity):

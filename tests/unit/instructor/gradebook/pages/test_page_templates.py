@@ -1,7 +1,6 @@
 """A template escapes every value unless it opts out."""
 
 import re
-from pathlib import Path
 
 from labkit.instructor.gradebook.pages import page
 
@@ -9,14 +8,12 @@ from .pages import parse, texts
 
 
 def test_markup_and_control_characters_are_shown_as_text():
-    root = parse(page.render_message("<i>", OSError("<b>&amp;\u202e")))
+    root = parse(page.render_page("message.html", title="<i>", lines=["<b>&amp;\u202e"], root=""))
     assert texts(root, ".//h1") == ["<i>"]
-    assert texts(root, ".//p") == ["<b>&amp;\\u202e"]
+    assert texts(root, ".//p") == ["<b>&amp;\\u202e."]
 
 
-def test_only_charts_are_exempt_from_escaping():
-    exempt = []
-    for template in Path(page.__file__).with_name("templates").glob("*.html"):
-        exempt += re.findall(r"(\S+) *\| *safe", template.read_text("utf-8"))
-    assert exempt
-    assert all(name.endswith("chart") for name in exempt)
+def test_no_template_is_exempt_from_escaping():
+    templates = [path.read_text("utf-8") for path in page.TEMPLATES.rglob("*.html")]
+    assert templates
+    assert not re.findall(r"\| *safe|autoescape", "".join(templates))

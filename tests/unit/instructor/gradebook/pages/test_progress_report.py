@@ -12,8 +12,7 @@ from labkit.lessons.progress.export_file import (
     Requirement,
     parse_progress,
 )
-from tests.unit.instructor.gradebook.pages.pages import parse, table, text
-from tests.unit.instructor.gradebook.pages.test_class_report import labels
+from tests.unit.instructor.gradebook.pages.pages import parse, table, text, texts
 from tests.unit.instructor.gradebook.test_gradebook import result
 
 pytestmark = pytest.mark.long
@@ -42,23 +41,23 @@ def test_each_student_counts_once_with_their_furthest_file():
         ["di", "not sent", "?"],
         ["ed", "Containers", "3"],
     ]
-    where, question, requirements, *_ = (image.get("alt") for image in page.iter("img"))
-    assert where.endswith("Containers: 2; Images: 1")
-    assert question == "01.2 · Which PID? (2 of 3 students were wrong). ✓ one: 1; any: 2"
-    assert requirements.endswith("01.3 · web runs: 12, by 2 of 3 students")
+    where, question, requirements, *_ = texts(page, ".//figure")
+    assert where.endswith("Containers 2 Images 1")
+    assert question == "01.2 · Which PID? (2 of 3 students were wrong) ✓ one 1 any 2"
+    assert requirements.endswith("01.3 · web runs 12, by 2 of 3 students")
 
 
 def test_the_anonymous_report_has_no_name_and_no_text_of_one_student():
     files = {"Quill": progress(), "Reed": progress(), "Vane": progress(question="Vane was here")}
     page = report(files, is_anonymous=True)
-    shown = text(page) + " ".join(label for image in page.iter("img") for label in labels(image))
+    shown = text(page)
     assert "Which PID?" in shown
     assert not [name for name in files if name in shown]
 
 
 def test_a_reworded_question_stays_one():
     files = {"ada": progress(question="Wich PID?"), "bo": progress(), "cy": progress()}
-    question = report(files).findall(".//img")[1].get("alt")
+    question = texts(report(files), ".//figure")[1]
     assert question.startswith("01.2 · Which PID? (3 of 3 students were wrong)")
     del files["cy"]
     assert "most got wrong" not in text(report(files, is_anonymous=True))
@@ -67,7 +66,7 @@ def test_a_reworded_question_stays_one():
 def test_markup_and_formulas_stay_text():
     page = report({"ada": progress(question='"><script>$\\x$\0')})
     assert page.find(".//script") is None
-    assert '01.2 · "><script>$\\x$' in labels(page.findall(".//img")[1])
+    assert '01.2 · "><script>$\\x$' in texts(page, ".//figure")[1]
 
 
 @pytest.mark.parametrize(
