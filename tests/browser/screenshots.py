@@ -5,7 +5,6 @@ pytest collects this file only when it is named, so a test run never changes the
 
 from __future__ import annotations
 
-import random
 import re
 import sys
 from collections.abc import Callable, Iterator
@@ -15,16 +14,14 @@ from typing import Any
 import pytest
 
 from labkit.base.polling import wait_until
-from labkit.instructor.gradebook.marks.grade import Grade
-from labkit.instructor.gradebook.pages.class_report import render_class_report
-from labkit.instructor.gradebook.term import GradedExercise
-from labkit.lessons.checks.exercise import Exercise
 from tests.browser.conftest import ROOT, running_lab
+from tests.browser.instructor.invented_class import LAPTOP, write_class
 from tests.browser.jupyter.test_workspace import CHAPTER, type_in_editor
 from tests.support.browser.panel import Learner
 from tests.support.browser.recording import record
 from tests.support.browser.sample_parts import SamplePage
 from tests.support.browser.workbench import Workbench, save_picture
+from tests.unit.instructor.gradebook.review.instructor import opened
 from tests.unit.practice.raft.answers import MISTAKES
 
 SAMPLES = {"docker": ("04", 2), "kubernetes": ("16", 2)}
@@ -111,53 +108,12 @@ def test_write_sample(name: str, workbench: Workbench) -> None:
     SamplePage(workbench, ROOT / f"docs/samples/{name}.md").write(*SAMPLES[name])
 
 
-EXERCISE = ROOT / "exercises/05-building-images"
-# An invented class: how often it fails each check of that exercise, and with which results.
-MISTAKES_OF_THE_CLASS = {
-    "signs": (0.15, ["root"]),
-    "context": (0.5, ["they were installed again", "it is in layer 3"]),
-    "catalog": (0.3, ["it is there", "no such file"]),
-    "incident_repair": (0.2, ["it printed something else"]),
-    "incident_evidence": (0.1, [""]),
-}
-
-
-def invented_result(exercise: Exercise, number: int, chance: random.Random) -> Grade:
-    rows, hints_read = [], {}
-    for check in exercise.checks:
-        rate, wrong = MISTAKES_OF_THE_CLASS[check.name]
-        losses = [{"found": chance.choice(wrong)}] if chance.random() < rate else []
-        row = {"name": check.name, "title": check.title, "state": "failed" if losses else "passed"}
-        score = 0 if losses else check.points
-        rows.append({**row, "score": score, "max": check.points, "losses": losses})
-        if chance.random() < rate:
-            hints_read[check.name] = 1
-    return Grade(
-        student=f"student-{number:02}",
-        exercise=exercise.name,
-        status="graded",
-        reason="",
-        score=sum(row["score"] for row in rows),
-        max=exercise.max_score,
-        attempt="",
-        seconds=0,
-        fingerprint="",
-        report={"checks": rows},
-        hints_read=hints_read,
-    )
-
-
-def test_take_screenshot_of_the_class_report(browser: Any, tmp_path: Path) -> None:
-    exercise, chance = Exercise.load(EXERCISE), random.Random(1)
-    results = [invented_result(exercise, number, chance) for number in range(1, 41)]
-    page = browser.new_page(viewport={"width": 1000, "height": 1200})
-    page.set_content(render_class_report([GradedExercise(exercise.title, results)]))
-    clip = {
-        "x": 0,
-        "y": 16,
-        "width": 1000,
-        "height": page.locator("#term").bounding_box()["y"] - 32,
-    }
-    page.screenshot(path=tmp_path / "report.png", clip=clip)
-    page.close()
-    save_picture(tmp_path / "report.png", ROOT / "docs/img/class-report.png")
+def test_take_screenshot_of_a_case(browser: Any, tmp_path: Path) -> None:
+    write_class(tmp_path / "grades")
+    with opened(tmp_path / "grades") as instructor, browser.new_page(viewport=LAPTOP) as page:
+        page.goto(instructor.server.url)
+        page.get_by_role("link", name="Decide the cases").click()
+        page.get_by_role("navigation", name="Cases").get_by_text("Bo Reed").click()
+        page.get_by_role("heading", name="Bo Reed").wait_for()
+        page.screenshot(path=tmp_path / "review.png")
+    save_picture(tmp_path / "review.png", ROOT / "docs/img/review.png")

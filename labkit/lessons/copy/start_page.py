@@ -49,7 +49,7 @@ _KNOWS_DOCKER = (
     "[chapter 05](notebooks/05-building-images.ipynb)."
 )
 _TEACH = (
-    "In a terminal, `labkit grade --sample` grades a sample class, and opens its report. "
+    "In a terminal, `labkit grade --sample` grades a sample class, and opens it in a browser. "
     "`labkit course new DIRECTORY` begins a course of your own. Add `--workshop` to get the "
     "afternoon workshop, with slides and a timetable."
 )
