@@ -65,8 +65,7 @@ LEVELS = (
         "the clerk can write as user 2000",
         "exit code 0",
         ("/data/amounts: Permission denied", "it runs as root"),
-        "%docker run --rm -v {volume}:/data busybox chown -R 2000 /data\n"
-        "%docker run --user 2000 -v ledger:/data ledger:1 add 25",
+        "%docker run -v {volume}:/v busybox chown 2000 /v\n%docker exec -u 2000 clerk add 25",
     ),
 )
 LATE, DISPUTED, UNREADABLE = (3, 8, 14, 25, 36, 47), (1, 20, 41, 55), (5, 17)

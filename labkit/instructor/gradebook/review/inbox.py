@@ -17,6 +17,7 @@ from labkit.grading.submissions.file_kinds import ARCHIVE_SUFFIX
 DOWNLOAD, SHEET = "download", "sheet"
 MAX_BYTES = {DOWNLOAD: 2 << 30, SHEET: 16 << 20}
 LIMITS = "Up to 2 GiB for the zip file, and 16 MiB for the sheet"
+_ABANDONED_S = 3600
 
 
 def kind_of(name: str) -> str:
@@ -131,4 +132,8 @@ class Inbox:
 
     def create(self) -> Batch:
         hide_from_git(private_folder(self._folder))
+        for batch in self.batches():
+            is_old = batch.path.stat().st_mtime < time.time() - _ABANDONED_S
+            if is_old and not (batch.download or batch.sheet):
+                batch.remove()  # a kill has left a part of a file
         return Batch(private_folder(self._folder / str(time.time_ns())))

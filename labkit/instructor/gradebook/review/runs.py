@@ -139,9 +139,10 @@ class Runs:
                     self._running = batch, process
                 status = process.wait()
                 with self._starting:
+                    was_interrupted = process.stdin is not None and process.stdin.closed
                     self._interrupt()
                     self._running = None
             if status == 0:
                 batch.remove()
-            elif not self._is_closing and batch.path.exists():
+            elif not was_interrupted:
                 batch.stop()
