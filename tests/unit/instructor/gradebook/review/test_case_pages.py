@@ -63,7 +63,9 @@ def options(instructor):
 
 
 def test_each_decision_leads_to_the_next_case_and_can_be_undone(page, directory):
-    instructor = page(disputed("ada"), disputed("bo"), result(student="cy", status="unreadable"))
+    reason = ReviewReason(ReasonKind.NO_MARK, "it is no notebook")
+    unreadable = result(student="cy", status="unreadable", review=[reason])
+    instructor = page(disputed("ada"), disputed("bo"), unreadable)
     assert options(instructor.follow("Decide the cases")) == ["1 Give 0 → 0"]
     assert options(instructor.press("Give 0")) == [
         "1 Give the saved mark → 3",
@@ -156,7 +158,8 @@ def test_a_comment_on_an_answer_is_reused_with_its_points(page, directory):
 
 def test_a_late_rule_is_previewed_and_applied_and_can_be_waived(page, directory):
     instructor = page(moodle("Ada", 1, "1 day 2 hours late", score=4.0), moodle("Bo", 2))
-    instructor.get("cases").follow("Set a late rule")
+    sheet = SHEET.replace("grading", "grading - 1 day 2 hours late", 1)
+    instructor.drop(("sheet.csv", sheet.encode())).get("cases").follow("Set a late rule")
     address, form = instructor.form("Apply", percent_per_day="25")
     assert "1 mark would change" in instructor.send(address, f"{form}&preview=yes").html
     assert "must be a number" in instructor.send(address, "percent_per_day=x&preview=yes").html

@@ -84,7 +84,7 @@ def test_the_exercise_is_that_of_most_notebooks_whatever_their_names(tmp_path):
 
 
 def test_dropped_files_are_graded_by_the_command_and_go_on_after_a_restart(course, worker):
-    worker("""printf '%s\\n' "$@" >arguments; echo '1 of 2 graded' >&2; cat""")
+    worker("""printf '%s\\n' "$@" >arguments; echo '1 of 2 graded' >&2; cat; exit 130""")
     with opened(None) as instructor:
         assert "to grade" in instructor.text
         assert "Add the sheet" in instructor.drop(ANSWERS).text
@@ -112,7 +112,7 @@ def test_the_page_asks_for_an_unknown_exercise_and_shows_why_a_run_failed(course
         instructor.press("Grade", exercise=tiny.NAME)
         wait_for(instructor, "has stopped. What it had finished is kept.")
         assert "the solution fails" in instructor.html
-        worker("echo going on >&2; cat")
+        worker("echo going on >&2; cat; exit 130")
         wait_for(instructor.press("Continue"), "going on")
         wait_for(instructor.press("Stop"), "has stopped")
         instructor.press("Discard")
