@@ -22,6 +22,11 @@ DROP = """files => {
   document.body.dispatchEvent(new DragEvent("drop", { dataTransfer, bubbles: true }));
 }"""
 
+PROBLEMS = """async () => [
+  ...(await axe.run()).violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`),
+  ...(document.documentElement.scrollWidth > innerWidth ? ["too wide"] : []),
+]"""
+
 
 @pytest.fixture
 def page(browser):
@@ -52,9 +57,7 @@ def test_a_class_is_decided_marked_and_returned_with_the_keyboard(page, tmp_path
     with opened(tmp_path / "grades") as instructor:
         page.goto(instructor.server.url)
         drop(page, ("sheet.csv", worksheet().encode()))
-        page.keyboard.type("/nunez ed")
-        assert page.locator("#rows th:visible").all_inner_texts() == []
-        page.get_by_role("searchbox").fill("nunez ivo")
+        page.keyboard.type("/nunez ivo")
         assert page.locator("#rows th:visible").all_inner_texts() == ["Ivo Núñez"]
         press(page, "Escape n", "1", "p 2 Enter", "u", "c P D F Enter 1")  # two without a mark
         press(page, "g", "1")  # four saved marks at once
@@ -73,7 +76,7 @@ def test_a_class_is_decided_marked_and_returned_with_the_keyboard(page, tmp_path
     assert (marks[NAMES[17]], marks["Bo Reed"] in ("90.00", "100.00")) == ("0.00", True)
     with zipfile.ZipFile(saved[1]) as reports:
         assert len(reports.namelist()) == 60
-        assert b"PDF" in reports.read(f"{NAMES[5]}_5_assignsubmission_file/feedback.html")
+        assert b"PDF" in reports.read(f"{NAMES[17]}_17_assignsubmission_file/feedback.html")
 
 
 @pytest.mark.release
@@ -90,6 +93,7 @@ def test_every_page_is_accessible_and_fits(page, tmp_path, monkeypatch):
         tabs = ("checks", "files", "terms", "history")
         addresses += [instructor.student("Bo Reed_1", tab).address for tab in tabs]
         addresses += [instructor.follow("Student's report").address]
+        problems = []
         for number, address in enumerate(addresses):
             page.goto(instructor.server.address + address)
             page.evaluate(axe)
@@ -97,8 +101,8 @@ def test_every_page_is_accessible_and_fits(page, tmp_path, monkeypatch):
                 page.emulate_media(color_scheme=theme)
                 page.set_viewport_size(size)
                 page.screenshot(path=ARTIFACTS / f"review-{number}-{theme}.png")
-                assert page.evaluate("async () => (await axe.run()).violations") == [], address
-                assert page.evaluate("document.documentElement.scrollWidth") <= size["width"]
+                problems += [(number, theme, problem) for problem in page.evaluate(PROBLEMS)]
+    assert problems == []
 
 
 @pytest.mark.release

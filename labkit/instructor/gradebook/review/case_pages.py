@@ -51,6 +51,8 @@ def show_student(visit: Visit) -> Reply:
         waived = _mark_after(row, outcome)
     with directory.reading():
         events = history(row, directory.record)
+    uploads = cases.uploads(directory, case)
+    counted = next((option.upload for option in uploads if option.is_counted), None)
     # A student without a case has the class in place of the queue.
     others = [other.row for other in queue] if index is not None else visit.grades
     position = [other.student for other in others].index(row.student)
@@ -64,14 +66,14 @@ def show_student(visit: Visit) -> Reply:
         previous=others[position - 1],
         following=others[(position + 1) % len(others)],
         options=cases.options(directory, case),
-        uploads=cases.uploads(directory, case),
+        uploads=uploads,
         comments=cases.used_comments(directory),
         adjustments=describe_adjustments(row),
         terms=terms,
         is_late=is_late(row),
         waived=waived,
         history=events,
-        handed_in=student_work.handed_in(directory, row),
+        handed_in=counted and directory.contents.handed_in(counted),
         shown=visit.values.get("show", "checks"),
         work=student_work,
     )

@@ -20,7 +20,7 @@ from labkit.client.selection import Selection
 from labkit.instructor.gradebook.progress_line import parse_count
 from labkit.instructor.gradebook.review.inbox import Batch, Inbox, Order
 
-_WORKER = "labkit.instructor.gradebook.review.worker"
+_WORKER = (sys.executable, "-P", "-m", "labkit.instructor.gradebook.review.worker")
 _LOOK_AGAIN_S = 1.0
 _MAX_LOG_LINES = 12
 
@@ -120,7 +120,7 @@ class Runs:
             # Another page may be grading it, or a killed page's worker may still be stopping.
             if not lock_file(lock, timeout_s=0) or (order := batch.order) is None:
                 return
-            command = [sys.executable, "-P", "-m", _WORKER, f"--submissions={batch.download}"]
+            command = [*_WORKER, f"--submissions={batch.download}"]
             command += [f"--roster={batch.sheet}"] if batch.sheet else []
             with self._watching(order.exercise):
                 with self._starting, open(batch.log, "wb") as log:

@@ -15,7 +15,6 @@ from labkit.grading.submissions.transcript import RESTORE_TAG
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.marks.grade import Grade
 from labkit.instructor.gradebook.pages.page import shortened
-from labkit.instructor.gradebook.record.contents import HandedIn
 from labkit.records.course.notebook_file import parse_notebook, read_file
 
 MAX_CELLS = 1000
@@ -52,14 +51,6 @@ def levels(result: Result) -> list[Level]:
         answer = None if shown else result.code or None
         shown.append(Level("Other checks" if shown else "", answer, rest))
     return shown
-
-
-def handed_in(directory: GradeDirectory, row: Grade) -> HandedIn | None:
-    """Return the files of the upload that counts, if they were kept."""
-    with directory.reading():
-        uploads = [u for name in row.names for u in directory.record.uploads.get(name, ())]
-    stored = (directory.contents.handed_in(u) for u in uploads if u.work == row.basis.work)
-    return next(filter(None, stored), None)
 
 
 def replayed_notebook(directory: GradeDirectory, row: Grade) -> bytes:

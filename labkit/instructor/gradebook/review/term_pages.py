@@ -44,8 +44,7 @@ def download_table(visit: Visit) -> Reply:
 
 
 def show_report(visit: Visit) -> Reply:
-    is_anonymous = "anonymous" in visit.values
-    return Document(render_class_report(_term(visit).graded(), is_anonymous=is_anonymous))
+    return Document(render_class_report(_term(visit).graded(progress=True)))
 
 
 def _term(visit: Visit) -> Term:

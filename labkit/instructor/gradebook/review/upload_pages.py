@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from labkit.base.errors import InvalidParameter
 from labkit.instructor.gradebook.lms.roster import read_roster
+from labkit.instructor.gradebook.operations.outcome import Outcome
 from labkit.instructor.gradebook.operations.returning import belongs_to, take_sheet
 from labkit.instructor.gradebook.review.exercise_pages import show_overview
 from labkit.instructor.gradebook.review.inbox import Batch
@@ -13,6 +14,7 @@ from labkit.instructor.gradebook.review.recognition import recognize_exercise
 from labkit.instructor.gradebook.review.term_pages import show_term
 from labkit.instructor.gradebook.review.visit import Redirect, Reply, Visit, exercise_path
 from labkit.instructor.gradebook.review.workspace import Assignment, Workspace
+from labkit.instructor.gradebook.sheet_intake import is_older, older_note
 
 
 def take(visit: Visit, received: Batch) -> Reply:
@@ -72,7 +74,13 @@ def _take_sheet(visit: Visit, batch: Batch) -> Reply:
 
 
 def _start(visit: Visit, batch: Batch, assignment: Assignment) -> Reply:
+    directory = visit.workspace.directory(assignment.name)
+    sheet = read_roster(batch.sheet) if batch.sheet else None
+    is_stale = directory and sheet and is_older(sheet, directory.record)
     visit.workspace.runs.start(batch, assignment.order())
+    if sheet and is_stale:
+        visit = replace(visit, values={"exercise": assignment.name})
+        return visit.done("Grading has begun", Outcome(notes=[older_note(sheet)]), "")
     return Redirect(exercise_path(assignment.name))
 
 

@@ -2,7 +2,6 @@
 
 import io
 import json
-import subprocess
 import zipfile
 from pathlib import Path
 
@@ -56,15 +55,7 @@ def course(classroom):
 @pytest.fixture
 def worker(monkeypatch):
     """Replace the worker by a shell script, which gets the arguments of `labkit grade`."""
-    popen = subprocess.Popen
-
-    def replace_by(script):
-        def start(command, **options):
-            return popen(["sh", "-c", script, "sh", *command[4:]], **options)
-
-        monkeypatch.setattr(runs.subprocess, "Popen", start)
-
-    return replace_by
+    return lambda script: monkeypatch.setattr(runs, "_WORKER", ("sh", "-c", script, "sh"))
 
 
 def wait_for(instructor, words):
