@@ -83,18 +83,24 @@ class Runs:
         for batch in self._inbox.batches():
             if (order := batch.order) is None:
                 continue
-            lines = ["waiting for its turn"]
+            lines = []
             with suppress(FileNotFoundError):
-                lines = batch.log.read_text("utf-8", "replace").splitlines() or ["starting"]
+                lines = batch.log.read_text("utf-8", "replace").splitlines()
+            last, running = lines[-1] if lines else "starting", self._running
             is_stopped = batch.is_stopped or batch in self._failures
-            messages = [line for line in lines if not parse_count(line)][-_MAX_LOG_LINES:]
-            text = self._failures.get(batch, "\n".join(messages)) if is_stopped else lines[-1]
+            if is_stopped:
+                messages = [line for line in lines if not parse_count(line)][-_MAX_LOG_LINES:]
+                text = self._failures.get(batch, "\n".join(messages))
+            elif parse_count(last) or (running and running[0] == batch):
+                text = last
+            else:
+                text = "waiting to start"
             run = Run(
                 id=batch.path.name,
                 exercise=order.exercise,
                 is_stopped=is_stopped,
                 text=text,
-                count=parse_count(lines[-1]),
+                count=parse_count(last),
             )
             runs.append(run)
         return runs
