@@ -66,7 +66,7 @@ def test_a_class_is_decided_marked_and_returned_with_the_keyboard(page, tmp_path
         page.get_by_text("marks would change").wait_for()
         press(page, "Enter", "n", "1 Tab Tab W h y ? Enter", "a", "2 Enter")
         saved = []
-        for key in "12":
+        for key in "mr":
             with page.expect_download() as started:
                 page.keyboard.press(key)
             saved.append(started.value.path())

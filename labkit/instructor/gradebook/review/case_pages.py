@@ -65,7 +65,7 @@ def show_student(visit: Visit) -> Reply:
         like=[other for other in queue if other.kind == case.kind] if row.review else [],
         previous=others[position - 1],
         following=others[(position + 1) % len(others)],
-        options=cases.options(directory, case),
+        options=[o for o in cases.options(directory, case) if row.review or o.choice != "keep"],
         uploads=uploads,
         comments=cases.used_comments(directory),
         adjustments=describe_adjustments(row),

@@ -31,6 +31,10 @@ class Level:
     answer: str | None
     checks: list[GradedCheck]
 
+    @property
+    def has_loss(self) -> bool:
+        return any(check["score"] < check["max"] for check in self.checks)
+
 
 class ShownCell(NamedTuple):
     """A cell, with its number in the notebook from 1."""

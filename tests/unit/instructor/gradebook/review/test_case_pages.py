@@ -66,7 +66,7 @@ def test_each_decision_leads_to_the_next_case_and_can_be_undone(page, directory)
     reason = ReviewReason(ReasonKind.NO_MARK, "it is no notebook")
     unreadable = result(student="cy", status="unreadable", review=[reason])
     instructor = page(disputed("ada"), disputed("bo"), unreadable)
-    assert options(instructor.follow("Decide the cases")) == ["1 Give 0 → 0"]
+    assert options(instructor.follow("Decide the cases")) == ["1 Give 0"]
     assert options(instructor.press("Give 0")) == [
         "1 Give the saved mark → 3",
         "2 Accept the replayed mark → 1",
@@ -102,7 +102,7 @@ def test_a_page_that_is_out_of_date_decides_nothing(page, directory):
 def test_like_cases_are_decided_together_and_survive_a_regrade(page, directory):
     other = result(student="di", review=[ReviewReason(ReasonKind.FILES, "two notebooks")])
     instructor = page(disputed("ada"), disputed("bo"), disputed("cy"), other).student("ada")
-    rows = table(instructor.follow("all 3 like it").page.find(".//table"))
+    rows = table(instructor.follow("All 3 together").page.find(".//table"))
     assert [row[1:] for row in rows] == [["1 undecided", "3", "1"]] * 3
     keys = [box.get("value") for box in instructor.page.iterfind(".//input[@name='case']")]
     instructor.press("saved or earlier", case=keys[:2])
@@ -178,8 +178,8 @@ def test_the_exports_leave_out_what_is_undecided_and_say_so(page):
     instructor = page(moodle("Ada", 1), moodle("Bo", 2, review=[offering(3)])).get("return")
     assert "no sheet to fill" in instructor.text
     instructor.drop(("sheet.csv", SHEET.encode())).get("return")
-    assert instructor.text.count("not decided yet: 1 Bo") == 2
-    assert "Handed in nothing: 1 Cy" in instructor.text
+    assert instructor.text.count("not decided yet (1) Bo") == 2
+    assert "Handed in nothing (1) Cy" in instructor.text
     filled = instructor.press("sheet.filled.csv", zero_missing="on").html
     assert [line.split(",")[4] for line in filled.splitlines()[1:]] == ["37.50", "", "0.00"]
     with zipfile.ZipFile(io.BytesIO(instructor.get("return").press("feedback.zip").body)) as zipped:
