@@ -86,6 +86,7 @@ def show_students_report(visit: Visit) -> Reply:
 def act_on_student(visit: Visit) -> Reply:
     directory, row = visit.directory, _row(visit)
     name, key, here = visit.names[row.student], visit.typed("case"), student_path(row.student)
+    queue = [case.student for case in visit.cases]  # as it is before the action
     if (term := visit.typed("term")) in _TERMS:
 
         def change(*, preview: bool) -> Outcome:
@@ -109,19 +110,16 @@ def act_on_student(visit: Visit) -> Reply:
         points = "" if choice == "comment" else visit.typed("points")
         outcome = cases.decide(directory, [key], choice, points=points, comment=changed)
         text = f"Saved the comment for {name}" if choice == "comment" else f"Decided {name}"
-    return visit.done(text, outcome, _page_after(visit, row))
+    return visit.done(text, outcome, _page_after(visit.refreshed(), row.student, queue))
 
 
-def _page_after(visit: Visit, row: Grade) -> str:
+def _page_after(visit: Visit, student: str, queue: list[str]) -> str:
     """Return the next case's page, unless this student had no case or still has one."""
-    now = visit.refreshed()
-    left = {case.student for case in now.cases}
-    if not row.review or row.student in left:
-        return student_path(row.student)
-    later = [c.student for c in visit.cases if c.student in left or c.student == row.student]
-    if following := later[later.index(row.student) + 1 :]:
-        return student_path(following[0])
-    return now.next_page or "cases"
+    left = {case.student for case in visit.cases}
+    if student not in queue or student in left:
+        return student_path(student)
+    following = next((name for name in queue[queue.index(student) :] if name in left), None)
+    return student_path(following) if following else visit.next_page or "cases"
 
 
 def _like_cases(visit: Visit) -> list[Case]:

@@ -113,7 +113,7 @@ def test_like_cases_are_decided_together_and_survive_a_regrade(page, directory):
 def test_another_upload_can_be_chosen(page, directory):
     save(directory, result(student="ada", score=4.0), work="first")
     instructor = page(result(student="ada", score=1.0)).student("ada")
-    assert "2 Count upload 1 instead → 4" in options(instructor)
+    assert "1 Count upload 1 instead → 4" in options(instructor)
     instructor.press("Count upload 1")
     assert marks(directory) == {"ada": 4}
 
