@@ -69,6 +69,6 @@ def mark_answer(visit: Visit) -> Reply:
     later = (group for group in groups[index + 1 :] + groups[:index] if not group.is_marked)
     following = next(later, None)
     page = f"answers/{following.key}" if following else visit.refreshed().next_page
-    # Without the changes, which have the students' names.
-    blind = replace(outcome, changes=[])
-    return visit.done(f"Gave answer {index + 1} {points} of {answer.points:g}", blind, page)
+    if "everywhere" not in visit.form:
+        outcome = replace(outcome, changes=[])  # they would name the student
+    return visit.done(f"Gave answer {index + 1} {points} of {answer.points:g}", outcome, page)

@@ -80,8 +80,10 @@ def _typed_rule(visit: Visit) -> LateRule:
     values: dict[str, Any] = {
         name: visit.number(name, label) for name, label in _NUMBERS.items() if visit.typed(name)
     }
-    words = {name: visit.typed(name) for name in ("percent_of", "deducted_by") if visit.typed(name)}
-    return LateRule(**values, **words)
+    words: dict[str, Any] = {
+        name: visit.typed(name) for name in ("percent_of", "deducted_by") if visit.typed(name)
+    }
+    return LateRule(**values | words)
 
 
 def preview_page(visit: Visit, preview: Callable[[], Outcome]) -> Reply:

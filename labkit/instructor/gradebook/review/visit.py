@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from labkit.base.errors import InvalidParameter, NotFound
@@ -146,7 +146,7 @@ class Visit:
         """Return this visit without what it has read of the grades."""
         return Visit(workspace=self.workspace, root=self.root, path=self.path, values=self.values)
 
-    def page(self, template: str, **values: object) -> str:
+    def page(self, template: str, **values: Any) -> str:
         """Render a template of `pages/templates/review`."""
         notices = self.workspace.notices
         number = self.values.get("did", "")

@@ -31,7 +31,6 @@ from tests.unit.instructor.gradebook.test_second_events import (
     click,
     correct,
     download,
-    no_charts,  # noqa: F401 - a fixture
     row,
 )
 

@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.instructor.gradebook import publication
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.marks.decisions import choices, chosen
 from labkit.instructor.gradebook.marks.history import history
@@ -26,11 +25,6 @@ ON_TIME = WORKSHEET.format("", "Tuesday, 3 November 2026, 10:00 AM")
 LATE = WORKSHEET.format(" - 5 days 1 hour late", "Monday, 9 November 2026, 1:10 AM")
 MOODLE = "Ada Quill_1_assignsubmission_file"
 RULE = '[late]\npercent_per_day = 20\nzero_after_days = 3\ndeducted_by = "labkit"\n'
-
-
-@pytest.fixture(autouse=True)
-def no_charts(monkeypatch):
-    monkeypatch.setattr(publication, "find_spec", lambda _: None)
 
 
 def download(room, name, words, *options, modified=None):

@@ -34,7 +34,6 @@ from labkit.base.errors import LabkitError
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import slug
 from labkit.grading.review_reason import ReasonKind
-from labkit.instructor.gradebook import publication
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.marks.difference import changes_between, mark_of
 from labkit.instructor.gradebook.marks.history import history
@@ -393,7 +392,6 @@ def killed_after(writes):
 
 @pytest.mark.parametrize("platform", ["canvas", "blackboard", "folders", "moodle"])
 def test_a_mark_stays_right_through_a_whole_term(classroom, tmp_path, monkeypatch, platform):
-    monkeypatch.setattr(publication, "find_spec", lambda _: None)  # charts take most of the time
     examples = max(settings().max_examples // (16 if platform == "moodle" else 48), 2)
     limits = settings(max_examples=examples, stateful_step_count=20)
     run_state_machine_as_test(lambda: Term(classroom, tmp_path, platform), settings=limits)

@@ -19,7 +19,6 @@ from tests.unit.instructor.gradebook.test_second_events import (
     RULE,
     THREE,
     download,
-    no_charts,  # noqa: F401 - a fixture
     policy,
     row,
 )

@@ -46,12 +46,12 @@ def answers():
     return {row.student: row.written[0] for row in GradeDirectory(Path("grades")).grades()}
 
 
-def mark(student, **typed):
+def mark(student, button="Save", **typed):
     """Submit the form of a student's answer, and return the text of its page."""
     digest = answers()[student].digest
     with opened() as instructor:
         page = instructor.get(f"answers/{digest}").text
-        instructor.press("Save", **typed)
+        instructor.press(button, **typed)
     return page
 
 
@@ -87,7 +87,7 @@ def test_a_comment_is_reused_by_its_letter_and_revised_everywhere(classroom):
     ask(classroom)
     hand_in(classroom, ada="One.", bo="Two.", cy="Two.", di="Three.")
     mark("ada", points="1", comment="Too short.")
-    mark("bo", points="A")
+    mark("bo", "A 1 Too short.")
     mark("di", points="1")
     mark("ada", points="2", everywhere="on")
     assert classroom.scores == {"ada": "7", "bo": "7", "cy": "7", "di": "6"}
