@@ -71,7 +71,8 @@ def test_a_class_is_decided_marked_and_returned_with_the_keyboard(page, tmp_path
                 page.keyboard.press(key)
             saved.append(started.value.path())
         page.locator("#feedback").get_by_text("downloaded").wait_for()
-    marks = {row["Full name"]: row["Grade"] for row in csv.DictReader(saved[0].open())}
+    with saved[0].open(encoding="utf-8") as sheet:
+        marks = {row["Full name"]: row["Grade"] for row in csv.DictReader(sheet)}
     assert [name for name in NAMES if not marks[name]] == []
     assert (marks[NAMES[17]], marks["Bo Reed"] in ("90.00", "100.00")) == ("0.00", True)
     with zipfile.ZipFile(saved[1]) as reports:

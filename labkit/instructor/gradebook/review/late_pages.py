@@ -21,6 +21,7 @@ _NUMBERS = {
     "grace_minutes": "the minutes of grace",
     "zero_after_days": "the last day that earns points",
 }
+_WORDS = ("percent_of", "deducted_by")
 
 
 def is_late(row: Grade) -> bool:
@@ -80,10 +81,8 @@ def _typed_rule(visit: Visit) -> LateRule:
     values: dict[str, Any] = {
         name: visit.number(name, label) for name, label in _NUMBERS.items() if visit.typed(name)
     }
-    words: dict[str, Any] = {
-        name: visit.typed(name) for name in ("percent_of", "deducted_by") if visit.typed(name)
-    }
-    return LateRule(**values | words)
+    values |= {name: visit.typed(name) for name in _WORDS if visit.typed(name)}
+    return LateRule(**values)
 
 
 def preview_page(visit: Visit, preview: Callable[[], Outcome]) -> Reply:
