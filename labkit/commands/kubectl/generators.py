@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import Any
 
 from labkit.base.errors import CommandError
+from labkit.base.kubeapi.three_way_merge import last_applied
 from labkit.base.types import JsonDict
 from labkit.client.kube_api import KubeError
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.discovery import kind_without_discovery
 from labkit.commands.kubectl.dry_run import DryRun
 from labkit.commands.kubectl.printers.formats import format_object, is_object_format
-from labkit.commands.kubectl.three_way_merge import last_applied
 
 _MANAGER = "kubectl-create"
 

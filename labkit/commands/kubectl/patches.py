@@ -12,8 +12,8 @@ from typing import Any
 from labkit.base.errors import CommandError
 from labkit.base.kubeapi import json_patch
 from labkit.base.kubeapi.errors import StatusError
+from labkit.base.kubeapi.three_way_merge import merge_key
 from labkit.base.types import JsonDict
-from labkit.commands.kubectl.three_way_merge import merge_key
 
 
 def strategically_merged(value: JsonDict, changes: JsonDict) -> JsonDict:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from labkit.base.errors import CommandError
+from labkit.base.kubeapi.three_way_merge import LAST_APPLIED
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.discovery import Kind
-from labkit.commands.kubectl.three_way_merge import LAST_APPLIED
 from labkit.commands.kubectl.updates import path_of, print_write_result
 
 _DEFAULT_KINDS = frozenset(

@@ -19,6 +19,7 @@ from typing import Any
 
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.kubeapi.quantity import exact
+from labkit.base.kubeapi.three_way_merge import LAST_APPLIED, merge_key
 from labkit.base.types import Json
 from labkit.client.diagnosis.findings import Finding, Section, Subject, unix_time
 from labkit.client.diagnosis.kube_finding_kinds import KubeKind
@@ -28,7 +29,6 @@ from labkit.commands.explain import NO_EVIDENCE
 from labkit.commands.kubectl.discovery import RestMapper
 from labkit.commands.kubectl.manifests import objects_in
 from labkit.commands.kubectl.serialization import read_yaml
-from labkit.commands.kubectl.three_way_merge import LAST_APPLIED, merge_key
 
 _FILES_MAX = 100
 _BYTES_MAX = 256 * 1024

@@ -3,7 +3,7 @@
 import pytest
 import yaml
 
-from labkit.commands.kubectl.three_way_merge import last_applied
+from labkit.base.kubeapi.three_way_merge import last_applied
 from labkit.commands.unapplied.manifests import is_template, unapplied_fields
 
 

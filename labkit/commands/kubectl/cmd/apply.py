@@ -7,6 +7,7 @@ import json
 from labkit.base.errors import CommandError
 from labkit.base.kubeapi.errors import StatusError
 from labkit.base.kubeapi.label_selector import matches_expressions, parse_label_selector
+from labkit.base.kubeapi.three_way_merge import LAST_APPLIED, last_applied, three_way_patch
 from labkit.base.types import JsonDict
 from labkit.client.kube_api import KubeError
 from labkit.commands.grammar.tree import Command
@@ -18,7 +19,6 @@ from labkit.commands.kubectl.manifests import each_manifest
 from labkit.commands.kubectl.options import DRY_RUN, FILES, OUTPUT, RECORD, SELECTOR, SUBRESOURCE
 from labkit.commands.kubectl.prune import prunable_kinds, prune
 from labkit.commands.kubectl.suggestions import report_error
-from labkit.commands.kubectl.three_way_merge import LAST_APPLIED, last_applied, three_way_patch
 from labkit.commands.kubectl.updates import (
     MERGE,
     STRATEGIC,

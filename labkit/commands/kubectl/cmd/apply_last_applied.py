@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from labkit.base.errors import CommandError
 from labkit.base.files.shapes import shape_error
+from labkit.base.kubeapi.three_way_merge import LAST_APPLIED, last_applied
 from labkit.base.types import JsonDict
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
@@ -12,7 +13,6 @@ from labkit.commands.kubectl.manifests import each_manifest, target_objects
 from labkit.commands.kubectl.options import DRY_RUN, FILES, OUTPUT, SELECTOR
 from labkit.commands.kubectl.printers.formats import format_object
 from labkit.commands.kubectl.serialization import read_yaml
-from labkit.commands.kubectl.three_way_merge import LAST_APPLIED, last_applied
 from labkit.commands.kubectl.updates import MERGE, print_write_result, send_patch
 
 COMMANDS = (

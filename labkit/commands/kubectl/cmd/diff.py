@@ -6,6 +6,7 @@ import difflib
 import json
 
 from labkit.base.errors import CommandError
+from labkit.base.kubeapi.three_way_merge import LAST_APPLIED, last_applied, three_way_patch
 from labkit.base.types import JsonDict
 from labkit.client.kube_api import KubeError
 from labkit.commands.grammar.tree import Command
@@ -14,7 +15,6 @@ from labkit.commands.kubectl.dry_run import DryRun
 from labkit.commands.kubectl.manifests import each_manifest
 from labkit.commands.kubectl.options import FILES
 from labkit.commands.kubectl.serialization import as_yaml
-from labkit.commands.kubectl.three_way_merge import LAST_APPLIED, last_applied, three_way_patch
 
 COMMANDS = (
     Command(

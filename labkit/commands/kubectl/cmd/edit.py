@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from functools import partial
 
+from labkit.base.kubeapi.three_way_merge import three_way_patch
 from labkit.base.types import JsonDict
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.editor import EDIT_FORMAT, edit_document
 from labkit.commands.kubectl.manifests import target_objects
 from labkit.commands.kubectl.options import FILES, RECORD, SUBRESOURCE
-from labkit.commands.kubectl.three_way_merge import three_way_patch
 from labkit.commands.kubectl.updates import MERGE, STRATEGIC, path_of
 
 COMMANDS = (

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from labkit.base.errors import CommandError
+from labkit.base.kubeapi.three_way_merge import last_applied
 from labkit.base.types import JsonDict
 from labkit.client.kube_api import KubeError
 from labkit.commands.grammar.tree import Command
@@ -11,7 +12,6 @@ from labkit.commands.kubectl.deletion import wait_deleted
 from labkit.commands.kubectl.manifests import each_manifest
 from labkit.commands.kubectl.options import DRY_RUN, FILES, OUTPUT, SUBRESOURCE
 from labkit.commands.kubectl.suggestions import report_error
-from labkit.commands.kubectl.three_way_merge import last_applied
 from labkit.commands.kubectl.updates import field_validation_mode, print_write_result
 
 COMMANDS = (

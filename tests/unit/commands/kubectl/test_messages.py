@@ -5,12 +5,12 @@ from types import SimpleNamespace
 import pytest
 
 from labkit.base.errors import CommandError
+from labkit.base.kubeapi.three_way_merge import three_way_patch
 from labkit.client.selection import Selection
 from labkit.commands.kubectl import suggestions
 from labkit.commands.kubectl.discovery import Kind, RestMapper
 from labkit.commands.kubectl.printers.jsonpath import evaluate
 from labkit.commands.kubectl.serialization import as_yaml
-from labkit.commands.kubectl.three_way_merge import three_way_patch
 from tests.support.fake_lab import FakeLab
 
 A, B = {"name": "a", "image": "a"}, {"name": "b", "image": "b"}
