@@ -18,19 +18,31 @@ from labkit.client.diagnosis.lost_writes import (
 )
 from labkit.commands.surface import Surface, Table
 from labkit.load.results import DisturbanceResult, LoadSummary, RequestLoss
+from labkit.load.steps import RELEASE
 
 _WIDTH = 96
 _NOTABLE_STALL_S = 1.0
 
 
-def show_result(load: LoadSummary, surface: Surface, *, as_json: bool) -> None:
-    """Show the summary of a run that has ended."""
+def show_result(
+    load: LoadSummary, surface: Surface, *, as_json: bool, has_picture: bool = False
+) -> None:
+    """Show the summary of a run that has ended, without the explanations that its picture has."""
     if as_json:
         surface.out(f"{json.dumps(load, indent=2)}\n")
     elif "disturbances" in load:
-        _show_disturbances(load, surface)
+        _show_disturbances(load, surface, has_picture=has_picture)
     else:
-        _show_load(load, surface)
+        _show_load(load, surface, has_picture=has_picture)
+
+
+def show_step(load: LoadSummary, surface: Surface) -> None:
+    """Show the result of the latest disturbance in one line, while the run goes on."""
+    result = load["disturbances"][-1]
+    _, verdict, answered, failed, _ = _row(result, load)
+    facts = [f"{answered} answered, {failed} failed", *_reasons(result), result["problem"]]
+    facts += [f"writes: {_writes_cell(result)}"] if "writes" in result else []
+    surface.err(for_terminal(f"  {verdict}: {'; '.join(filter(None, facts))}") + "\n")
 
 
 def show_causes(load: LoadSummary, surface: Surface) -> None:
@@ -40,7 +52,7 @@ def show_causes(load: LoadSummary, surface: Surface) -> None:
             surface.err(_explanation(f"{cause['failed']} failed", cause))
 
 
-def _show_load(load: LoadSummary, surface: Surface) -> None:
+def _show_load(load: LoadSummary, surface: Surface, *, has_picture: bool) -> None:
     """Show a run without disturbances. Only its table goes to stdout, which scripts read."""
     columns = ("SERVICE", "ANSWERED", "FAILED", "P50", "P99", "WHY")
     failures = "; ".join(f"{count} × {reason}" for reason, count in load["failures"].items())
@@ -49,7 +61,7 @@ def _show_load(load: LoadSummary, surface: Surface) -> None:
         f"{load['p99_ms']:.0f} ms", failures,
     )  # fmt: skip
     surface.table(Table.aligned(columns, [row], [dict(load)]))
-    if not surface.keep:
+    if not (surface.keep or has_picture):
         for cause in load.get("causes", ()):
             surface.err(_explanation(f"{cause['failed']} failed", cause))
     notes = list(_notes(load))
@@ -60,14 +72,14 @@ def _show_load(load: LoadSummary, surface: Surface) -> None:
         )
     surface.err("".join(map(_paragraph, notes)))
     if "writes" in load and not surface.keep:
-        surface.err(_writes(load))
+        surface.err(_writes(load, has_picture=has_picture))
     if "statuses" in load and surface.interactive:
         surface.note(_tested(load))
     elif "statuses" in load:
         surface.err(_paragraph(f"Tested {_tested(load)}."))
 
 
-def _show_disturbances(load: LoadSummary, surface: Surface) -> None:
+def _show_disturbances(load: LoadSummary, surface: Surface, *, has_picture: bool) -> None:
     """Show a row for each disturbance, and explain each cause where it lost the most."""
     results = load["disturbances"]
     columns: tuple[str, ...] = ("DISTURBANCE", "RESULT", "ANSWERED", "FAILED", "WHY")
@@ -83,32 +95,39 @@ def _show_disturbances(load: LoadSummary, surface: Surface) -> None:
     explanations: dict[str, str] = {}
     for name, cause in occurrences:
         explanations.setdefault(cause["cause"], _explanation(f"{cause['label']} ({name})", cause))
-    text = "\n" + "".join(explanations.values())
+    text = "\n" + ("" if has_picture else "".join(explanations.values()))
     for result in results:
         if result["problem"]:
             text += _paragraph(f"{title_of(result, load)}: {result['problem']}.")
     if "writes" in load:
-        text += _writes(load)
+        text += _writes(load, has_picture=has_picture)
     text += "".join(map(_paragraph, _notes(load)))
     if "statuses" in load:
         text += _paragraph(
             f"Tested {_tested(load)}. Unlike the table, this includes the requests before and "
-            "after each disturbance. Clients that keep a connection open may lose more."
+            "after each disturbance."
         )
     if left_alone := load.get("left_alone"):
-        text += _paragraph(
-            f"Not disturbed: {', '.join(left_alone)}. To test what happens when one of them fails, "
-            f"add --aim {left_alone[-1]}, or --aim all."
-        )
+        text += _paragraph(f"Not disturbed: {', '.join(left_alone)}. {_advice(left_alone, load)}")
     counts = Counter(result["verdict"] for result in results)
     totals = ", ".join(f"{count} {verdict}" for verdict, count in counts.items())
     surface.out(text + _paragraph(f"{load['service']}: {load['verdict']} ({totals})"))
 
 
-def _writes(load: LoadSummary) -> str:
+def _advice(left_alone: list[str], load: LoadSummary) -> str:
+    """Return how to disturb the workloads that a run has left alone, unless it aimed at them."""
+    others = [name for name in left_alone if name not in load["aims"]]
+    if not others:
+        return "Their disturbances were skipped or not reached."
+    is_release = any(result["name"] == RELEASE for result in load["disturbances"])
+    flags = f"{'--disturb all ' * is_release}--aim {others[-1]}, or --aim all"
+    return f"To test what happens when one of them fails, add {flags}."
+
+
+def _writes(load: LoadSummary, *, has_picture: bool) -> str:
     """Return each loss of writes, with the explanation where it first applies, and the totals."""
     text, explained = "", set()
-    for cause in load["writes"]["causes"]:
+    for cause in () if has_picture else load["writes"]["causes"]:
         explanation = explanation_of(cause)
         repeated = "The cause is the same." if explanation in explained else explanation
         example, first = f"GET {cause['example']}", cause["ids"][0]
@@ -130,7 +149,8 @@ def _tested(load: LoadSummary) -> str:
     statuses = ", ".join(f"{count} × status {code}" for code, count in load["statuses"].items())
     request = f"{load.get('method', 'GET')} {load['path']} with Host {load['host']}"
     request += f" through {load['route']}" if load.get("route") else ""
-    request += ", each on its own connection"
+    is_disturbed = "disturbances" in load
+    request += ", some on open connections" if is_disturbed else ", each on its own connection"
     return for_terminal(f"{request}: {statuses or 'no response'}")
 
 
@@ -141,11 +161,18 @@ def _row(result: DisturbanceResult, load: LoadSummary) -> tuple[str, ...]:
     verdict: str = result["verdict"]
     if verdict == "recovered":
         verdict += f" in {result['recovery_s']:g} s"
-    reasons = [f"{cause['failed']} × {cause['label']}" for cause in result["causes"]]
+    why = "; ".join(_reasons(result)) or ("see below" if result["problem"] else "")
+    return title, verdict, str(result["answered"]), str(result["failed"]), why
+
+
+def _reasons(result: DisturbanceResult) -> list[str]:
+    reasons = [
+        f"{cause['failed']} × {cause['label']}" if cause["failed"] else cause["label"]
+        for cause in result["causes"]
+    ]
     if "writes" in result:
         reasons[:0] = dict.fromkeys(cause["label"] for cause in result["writes"]["causes"])
-    why = "; ".join(reasons) or ("see below" if result["problem"] else "")
-    return title, verdict, str(result["answered"]), str(result["failed"]), why
+    return reasons
 
 
 def _explanation(heading: str, cause: RequestLoss) -> str:

@@ -7,6 +7,9 @@ only the times are known, so a cause is named only if no other fits them.
 
 The same holds for the application's other workloads, which a request reaches out of labkit's sight.
 Failures that begin when the database loses its only Pod are put down to that.
+
+While a dependency is taken away on purpose, requests must fail. What counts then is what else was
+seen: a probe that killed a server, servers that left their Service, or a request that never ended.
 """
 
 from __future__ import annotations
@@ -18,7 +21,8 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from labkit.load.history import SLACK_S, History
-from labkit.load.record import LoadRecord, Loss, Replica, overlaps
+from labkit.load.record import LoadRecord, Loss, Replica, Step, overlaps
+from labkit.load.steps import ABSENCES, HANG, MIGRATE, RELEASE, REPLACE, ROLLBACK
 from labkit.load.storage import endings_of, lost_file
 
 _REPORT_S = 3.0
@@ -32,8 +36,10 @@ _RECONNECT_S = 20.0
 _PROBE_S = 10.0
 """Slow requests explain a failed probe only within Kubernetes' default period of probes."""
 _PROBE_TIMEOUT_S = 1.0
+_WAITED_S = 1.0
+"""A request that fails later than this has waited for something, and was not just refused."""
 _SIGKILL = 137
-_BAD_GATEWAY, _GATEWAY_TIMEOUT = 502, 504
+_TOO_MANY_REQUESTS, _BAD_GATEWAY, _GATEWAY_TIMEOUT = 429, 502, 504
 
 
 class Kind(StrEnum):
@@ -54,6 +60,13 @@ class Kind(StrEnum):
     NO_REPLICA = "no-replica"
     DEPENDENCY_DOWN = "dependency-down"
     NO_RECONNECT = "no-reconnect"
+    NO_TIMEOUT = "no-timeout"
+    RESTARTED = "restarted"
+    TAKEN_AWAY = "taken-away"
+    OLD_VERSION = "old-version"
+    NEW_VERSION = "new-version"
+    REPLACED = "replaced"
+    RATE_LIMIT = "rate-limit"
     EMPTY_STORE = "empty-store"
     STORE_DOWN = "store-down"
     RESTART = "restart"
@@ -105,6 +118,9 @@ class _Attribution:
         self._outages = self._find_outages()
         self._others = [_Attribution(other, victims) for other in record.others.values()]
         self._failing_until: dict[float, float] = {}
+        self._is_waiting_after: dict[float, bool] = {}
+        self._hangs_without_timeout = [step for step in record.steps if self._has_no_timeout(step)]
+        self._absences = [step for step in record.steps if step.name in ABSENCES]
         self._first_errors: dict[tuple[str, int], float] = {}
         """When each address first answered with each error status."""
         for loss in sorted(record.losses):
@@ -112,6 +128,25 @@ class _Attribution:
                 self._first_errors.setdefault((loss.address, loss.status), loss.ended_at)
 
     def cause_of(self, loss: Loss) -> Cause:
+        if loss.status == _TOO_MANY_REQUESTS:
+            return Cause(Kind.RATE_LIMIT)
+        step = self._step_at(loss)
+        if step and step.name in ABSENCES:
+            return self._in_absence(loss, step)
+        if step and step.name == REPLACE:
+            return Cause(Kind.REPLACED)
+        cause = self._from_replicas(loss)
+        if step and step.name in (MIGRATE, RELEASE, ROLLBACK) and cause.kind is Kind.ERROR:
+            return self._by_version(loss) or cause
+        return cause
+
+    def _step_at(self, loss: Loss) -> Step | None:
+        for step in reversed(self._record.steps):
+            if step.started_at <= loss.ended_at and loss.sent_at <= step.ended_at:
+                return step
+        return None
+
+    def _from_replicas(self, loss: Loss) -> Cause:
         history = self._receiver_of(loss)
         cause = self._at_replica(loss, history) if history else None
         # With no replica left, a request is lost wherever it goes.
@@ -166,6 +201,103 @@ class _Attribution:
         holders.sort(key=lambda history: history.ready_at)  # addresses are used again
         earlier = [item for item in holders if item.ready_at <= loss.sent_at + SLACK_S]
         return earlier[-1] if earlier else next(iter(holders), None)
+
+    # -- a dependency that was taken away ----------------------------------------------------------
+
+    def _in_absence(self, loss: Loss, step: Step) -> Cause:
+        if step in self._hangs_without_timeout and loss.sent_at <= step.returned_at:
+            return Cause(Kind.NO_TIMEOUT, detail=f"{step.timeout_s:g}", dependency=step.workload)
+        workloads = {item._record.name: item for item in (self, *self._others)}
+        dependency = workloads.pop(step.workload)
+        outage = dependency._absence_in(step)
+        for workload in workloads.values():
+            # A worker that exits meanwhile matters only if requests still fail for it afterwards.
+            counts_exits = workload is self or loss.sent_at > outage.end + _REPORT_S
+            cause = workload._reaction_to(loss, step, counts_exits=counts_exits)
+            if cause and cause.kind is Kind.UNREADY and self._has_stalled_before(loss, workload):
+                return Cause(Kind.MACHINE)
+            if cause:
+                return cause
+        cause = self._without_recovery(loss, outage, dependency)
+        return cause or Cause(Kind.TAKEN_AWAY, dependency=step.workload)
+
+    def _has_no_timeout(self, step: Step) -> bool:
+        """Return whether the first request that met a frozen dependency waited to the end.
+
+        Later ones prove nothing: they may have queued behind others that did time out.
+        """
+        for loss in sorted(self._record.losses) if step.name == HANG else ():
+            is_cut_short = (
+                loss.is_timeout and loss.ended_at - loss.sent_at < step.timeout_s - SLACK_S
+            )
+            if step.started_at <= loss.sent_at <= step.returned_at and not is_cut_short:
+                return loss.stage == "timeout"
+        return False
+
+    def _absence_in(self, step: Step) -> _Outage:
+        """Return the period from a step's start until this workload served again."""
+        end = step.returned_at
+        for outage in self._outages:
+            if outage.start <= step.returned_at + _REPORT_S and outage.end >= step.started_at:
+                end = max(end, outage.end)
+        return _Outage(step.started_at, end, Cause(Kind.TAKEN_AWAY))
+
+    def _reaction_to(self, loss: Loss, step: Step, *, counts_exits: bool) -> Cause | None:
+        """Return why this workload could not serve a request while its dependency was away."""
+        outage = self._outage_at(loss)
+        if outage and outage.start < step.started_at:
+            return None
+        exits = [
+            crash
+            for history in self._histories.values()
+            for crash in history.crashes
+            if step.started_at <= crash.at <= loss.ended_at + _REPORT_S
+        ]
+        has_hit_exit = loss.stage != "status" and any(
+            crash.at >= loss.sent_at - _REPORT_S for crash in exits
+        )
+        if not (outage or has_hit_exit):
+            return None
+        for history in self._histories.values():
+            if history.last.object_name in step.unhealthy:
+                return Cause(Kind.RESTARTED, dependency=step.workload)
+        if exits:
+            cause = Cause(Kind.EXIT, exits[-1].replica.name, dependency=step.workload)
+            return cause if counts_exits else None
+        if outage and outage.cause.kind is Kind.UNREADY:
+            return Cause(Kind.UNREADY, detail=self._record.name, dependency=step.workload)
+        return None
+
+    def _has_stalled_before(self, loss: Loss, workload: _Attribution) -> bool:
+        """Return whether the machine stood still for long enough to fail a workload's probes."""
+        outage = workload._outage_at(loss)
+        stalls = [stall for stall in self._record.stalls if stall[1] - stall[0] >= _REPORT_S]
+        return outage is not None and overlaps(stalls, outage.start - _REPORT_S, outage.start)
+
+    # -- a release ---------------------------------------------------------------------------------
+
+    def _by_version(self, loss: Loss) -> Cause | None:
+        """Return the version that has answered with an error, if only one can have."""
+        began_at = min(
+            step.started_at for step in self._record.steps if step.name in (MIGRATE, RELEASE)
+        )
+        receiver, kinds = self._receiver_of(loss), set[Kind]()
+        for workload in (self, *self._others):
+            histories = list(workload._histories.values())
+            old = {item.first.version for item in histories if item.was_serving(began_at, began_at)}
+            if all(item.first.version in old or item.gone_at < began_at for item in histories):
+                continue  # the release has not changed it
+            if workload is self and receiver:
+                histories = [receiver]
+            for history in histories:
+                # One that is stopping still answers late requests, and on open connections.
+                if history.ready_at - SLACK_S <= loss.ended_at and loss.sent_at <= history.gone_at:
+                    is_old = history.first.version in old
+                    kinds.add(Kind.OLD_VERSION if is_old else Kind.NEW_VERSION)
+        step = self._step_at(loss)
+        if step and step.name == MIGRATE:
+            kinds = {Kind.OLD_VERSION}
+        return Cause(kinds.pop(), detail=loss.reason) if len(kinds) == 1 else None
 
     # -- one replica -------------------------------------------------------------------------------
 
@@ -234,9 +366,10 @@ class _Attribution:
         is_broken = loss.stage in ("interrupted", "timeout")
         if is_broken and was_killed and seen_by >= history.stopping_at + grace_s:
             return Cause(Kind.KILLED, name, f"{grace_s:g}")
-        if is_broken and loss.ended_at - loss.sent_at > _IN_FLIGHT_S:
+        if is_broken and (loss.is_reused or loss.ended_at - loss.sent_at > _IN_FLIGHT_S):
             return Cause(Kind.CUT_OFF, name)
-        return Cause(Kind.CLOSED, name)
+        # No preStop hook keeps requests away from a connection that is already open.
+        return None if loss.is_reused else Cause(Kind.CLOSED, name)
 
     def _by_timing(self, loss: Loss) -> Cause | None:
         """Return the cause of a loss whose replica is unknown, if only one fits its time."""
@@ -294,25 +427,45 @@ class _Attribution:
             for outage in workload._outages
             if outage.start > workload._record.first_sample_at
             and outage.cause.kind is not Kind.UNREADY
+            and not any(step.started_at <= outage.start <= step.ended_at for step in self._absences)
             and self._earliest_start(outage) <= loss.ended_at
             and loss.sent_at <= self._end_of_failures(outage)
         ]
         causes = [self._cause_in(loss, outage, workload) for outage, workload in outages]
-        order = (Kind.EXIT, Kind.EMPTY_STORE, Kind.NO_RECONNECT, Kind.STORE_DOWN)
+        order = (Kind.EXIT, Kind.EMPTY_STORE, Kind.NO_RECONNECT, Kind.NO_TIMEOUT, Kind.STORE_DOWN)
         causes.sort(
             key=lambda cause: order.index(cause.kind) if cause.kind in order else len(order)
         )
         return next(iter(causes), None)
 
-    def _cause_in(self, loss: Loss, outage: _Outage, workload: _Attribution) -> Cause:
+    def _without_recovery(
+        self, loss: Loss, outage: _Outage, workload: _Attribution
+    ) -> Cause | None:
+        """Return why requests have never stopped failing since another workload came back."""
         record, until = workload._record, self._end_of_failures(outage)
         is_endless = until >= self._record.sent_until and until > outage.end + _RECONNECT_S
-        if is_endless and loss.sent_at > outage.end and workload is not self:
-            for ending in endings_of(record):
-                if outage.start <= ending.at <= outage.end and (path := lost_file(record, ending)):
-                    return Cause(Kind.EMPTY_STORE, detail=path, dependency=record.name)
-            seconds = f"{self._record.sent_until - outage.end:.0f}"
-            return Cause(Kind.NO_RECONNECT, detail=seconds, dependency=record.name)
+        if not is_endless or loss.sent_at <= outage.end or workload is self:
+            return None
+        for ending in endings_of(record):
+            if outage.start <= ending.at <= outage.end and (path := lost_file(record, ending)):
+                return Cause(Kind.EMPTY_STORE, detail=path, dependency=record.name)
+        if self._do_requests_wait_after(outage.end):
+            return Cause(Kind.NO_TIMEOUT, dependency=record.name)
+        seconds = f"{self._record.sent_until - outage.end:.0f}"
+        return Cause(Kind.NO_RECONNECT, detail=seconds, dependency=record.name)
+
+    def _do_requests_wait_after(self, at: float) -> bool:
+        """Return whether most failures are slow. A connection known to be dead fails fast."""
+        if at not in self._is_waiting_after:
+            later = [loss for loss in self._record.losses if loss.sent_at > at]
+            slow = sum(loss.ended_at - loss.sent_at > _WAITED_S for loss in later)
+            self._is_waiting_after[at] = slow > len(later) / 2
+        return self._is_waiting_after[at]
+
+    def _cause_in(self, loss: Loss, outage: _Outage, workload: _Attribution) -> Cause:
+        record = workload._record
+        if cause := self._without_recovery(loss, outage, workload):
+            return cause
         if record.orchestrator == "compose":
             return Cause(Kind.RESTART, dependency=record.name)
         if record.is_store:

@@ -63,6 +63,9 @@ class ComposeSubject(LoadSubject):
         self._versions: defaultdict[str, Versions] = defaultdict(Versions)
         self._identifiers: defaultdict[str, list[str]] = defaultdict(list)
         self._names: dict[str, str] = {}
+        self._first_port = 0
+        self._port = ""
+        """The container's port that gets the requests, such as `80/tcp`."""
         self._starts: defaultdict[str, set[str]] = defaultdict(set)
 
     async def _by_service(self) -> dict[str, list[JsonDict]]:
@@ -81,6 +84,7 @@ class ComposeSubject(LoadSubject):
                 for binding in bindings or () if key.endswith("/tcp") else ():
                     published, address = int(binding["HostPort"]), binding["HostIp"]
                     if port in (0, published, int(key.removesuffix("/tcp"))):
+                        self._port, self._first_port = key, published
                         is_anywhere = address in _WILDCARDS or address.startswith("127.")
                         return Target(self._address if is_anywhere else address, published)
         raise Conflict(
@@ -95,8 +99,20 @@ class ComposeSubject(LoadSubject):
             states = [self._replica_of(service, container) for container in containers]
             desired = sum(not state.is_stopping for state in states) or 1
             uid = f"{self._project}/{service}"
+            if service == self._service:
+                self._follow_port(containers)
             observations[f"compose/{service}"] = Observation("", states, desired, uid)
         return observations
+
+    def _follow_port(self, containers: list[JsonDict]) -> None:
+        """Note the published port. With `ports: [80]`, the engine chooses one at every start."""
+        ports = [
+            int(binding["HostPort"])
+            for container in containers
+            for binding in (container["NetworkSettings"].get("Ports") or {}).get(self._port) or ()
+        ]
+        if ports and (self.moved_port or self._first_port) not in ports:
+            self.moved_port = ports[0]
 
     def _replica_of(self, service: str, container: JsonDict) -> Replica:
         identifier, state, config = container["Id"], container["State"], container["Config"]

@@ -17,8 +17,15 @@ from labkit.base.types import JsonDict
 from labkit.load.exchange import Target
 from labkit.load.names import SubjectName
 from labkit.load.record import Orchestrator, Replica, Scope
-from labkit.load.routes import RouteEntry, entry_of, gateway_service, parent_of
-from labkit.load.subject import LoadSubject, Observation, Versions
+from labkit.load.routes import (
+    RouteEntry,
+    addresses_of,
+    entry_of,
+    gateway_service,
+    parent_of,
+    routes_of_ingress,
+)
+from labkit.load.subject import JobState, LoadSubject, Observation, Versions
 
 _RESOURCES = {
     "deployment": "deployments.apps",
@@ -26,6 +33,7 @@ _RESOURCES = {
     "daemonset": "daemonsets.apps",
     "pod": "pods",
 }
+_INGRESSES = "ingresses.networking.k8s.io"
 _VOLUME_SCOPES: dict[str, Scope | None] = {
     "emptyDir": "replica",
     "ephemeral": "replica",
@@ -39,7 +47,7 @@ class KubeObjects(Protocol):
     """The objects of a cluster."""
 
     async def objects(self, resource: str, namespace: str) -> list[JsonDict]:
-        """Return a resource's objects in one namespace. Raises LabkitError."""
+        """Return a resource's objects in one namespace, or with "" in all. Raises LabkitError."""
 
 
 class KubeSubject(LoadSubject):
@@ -53,6 +61,7 @@ class KubeSubject(LoadSubject):
         self._kinds: list[str] = []
         """The kinds of workload that are polled."""
         self._route: RouteEntry | None = None
+        self._ingress: JsonDict | None = None
         self._target_port: int | str = 0
         self._versions: defaultdict[str, Versions] = defaultdict(Versions)
         self._uids: defaultdict[str, list[str]] = defaultdict(list)
@@ -65,6 +74,10 @@ class KubeSubject(LoadSubject):
         if kind in ("httproute", "gateway"):
             self._route = await self._find_route(named, path, host)
             self.route, kind, name = f"httproute/{self._route.name}", "service", self._route.service
+        elif kind == "ingress":
+            self._ingress = await self._find_ingress(name)
+            self._route = entry_of(routes_of_ingress(self._ingress), path, host, kind)
+            self.route, kind, name = f"ingress/{name}", "service", self._route.service
         elif not kind:
             kinds = [kind for kind in _RESOURCES if f"{kind}/{name}" in workloads]
             kind = kinds[0] if kinds else "service" if name in services else "deployment"
@@ -112,6 +125,29 @@ class KubeSubject(LoadSubject):
             )
         return entry_of(routes, path, host)
 
+    async def _find_ingress(self, name: str) -> JsonDict:
+        for ingress in await self._objects(_INGRESSES):
+            if _name_of(ingress) == name:
+                return ingress
+        raise NotFound(
+            f'{_INGRESSES} "{name}" not found in namespace {self._namespace}',
+            hint="kubectl get ingresses -A",
+        )
+
+    async def _controller_of(self, ingress: JsonDict, port: int, host: str) -> Target:
+        """Return the address of the controller that has taken an Ingress."""
+        addresses = addresses_of(ingress)
+        if not addresses:
+            raise Conflict(
+                f"cannot send requests to {self.route}: no controller has given it an address",
+                hint=f"wait a moment, or check its class: kubectl describe {self.route}",
+            )
+        with suppress(LabkitError):  # RBAC may hide other namespaces
+            for service in await self._cluster.objects("services", ""):
+                if addresses[0] in addresses_of(service):
+                    return await self._address_of(service, port, host)
+        return Target(addresses[0], port, host)
+
     async def _objects(self, resource: str) -> list[JsonDict]:
         return await self._cluster.objects(resource, self._namespace)
 
@@ -120,6 +156,9 @@ class KubeSubject(LoadSubject):
             service, service_port = await self._own_service(port)
             self._target_port = service_port.get("targetPort") or service_port["port"]
             return await self._address_of(service, service_port["port"], _name_of(service))
+        if self._ingress:
+            host = self._route.hostname.replace("*", "any") or self._route.name
+            return await self._controller_of(self._ingress, port or 80, host)
         namespace = self._route.parent.get("namespace") or self._namespace
         gateways = await self._cluster.objects(GATEWAYS, namespace)
         services = await self._cluster.objects("services", namespace)
@@ -158,6 +197,7 @@ class KubeSubject(LoadSubject):
     async def observe(self) -> dict[str, Observation]:
         listings = {kind: await self._objects(_RESOURCES[kind]) for kind in self._kinds}
         pods = sorted(listings["pod"], key=lambda pod: str(pod["metadata"]["creationTimestamp"]))
+        self.jobs = _jobs_of(pods)
         observations = {}
         for kind, listing in listings.items():
             for name, workload in _workloads_in(kind, listing).items():
@@ -236,6 +276,17 @@ def _workloads_in(kind: str, objects: list[JsonDict]) -> dict[str, JsonDict]:
     if kind == "pod":
         objects = [pod for pod in objects if not (owners_of(pod) or has_ended(pod))]
     return {f"{kind}/{_name_of(obj)}": obj for obj in objects}
+
+
+def _jobs_of(pods: list[JsonDict]) -> dict[str, JobState]:
+    """Return the state of each Job that has Pods, from the newest of them."""
+    states: dict[str, JobState] = {"Succeeded": "complete", "Failed": "failed"}
+    return {
+        f"job/{owner['name']}": states.get((pod.get("status") or {}).get("phase", ""), "running")
+        for pod in pods
+        for owner in owners_of(pod)
+        if owner.get("kind") == "Job"
+    }
 
 
 def _selects(service: JsonDict, workload: JsonDict) -> bool:

@@ -16,6 +16,7 @@ _KINDS = {
     "service": ("svc", ""),
     "httproute": ("httproute", GATEWAY_GROUP),
     "gateway": ("gtw", GATEWAY_GROUP),
+    "ingress": ("ing", "networking.k8s.io"),
     "compose": ("compose", ""),
 }
 """The short name and the API group of each kind."""
@@ -34,7 +35,8 @@ def _kind_of(word: str) -> str:
     """Return the kind that a word such as `svc` or `Deployments.v1.apps` means, or ""."""
     resource, _, group = word.lower().partition(".")
     for kind, (short, own_group) in _KINDS.items():
-        if resource in (short, kind, f"{kind}s") and group in ("", own_group, f"v1.{own_group}"):
+        plural = f"{kind}es" if kind.endswith("s") else f"{kind}s"
+        if resource in (short, kind, plural) and group in ("", own_group, f"v1.{own_group}"):
             return kind
     return ""
 

@@ -96,6 +96,23 @@ class Change(NamedTuple):
 
 
 @dataclass
+class Step:
+    """One thing that the client has done to the application, such as an `outage` or a `release`."""
+
+    name: str
+    workload: str
+    started_at: float
+    ended_at: float = math.inf
+    """When its effects had ended too."""
+    returned_at: float = math.inf
+    """When the client began to give back the workload that it had taken away or frozen."""
+    timeout_s: float = 0.0
+    """For how long a request could wait meanwhile."""
+    unhealthy: Sequence[str] = ()
+    """The replicas that the orchestrator has killed meanwhile, because a probe failed."""
+
+
+@dataclass
 class LoadRecord:
     """Everything from which causes and verdicts are derived."""
 
@@ -121,6 +138,7 @@ class LoadRecord:
     data_files: Mapping[str, str] | None = None
     """The files of a replica that contained writes, each with the newest ID in it. None if they
     were not searched."""
+    steps: list[Step] = field(default_factory=list)
     is_behind_gateway: bool = False
     sent_until: float = 0.0
     first_sample_at: float = 0.0

@@ -209,6 +209,16 @@ class PhaseChange(TypedDict):
     phase: str
 
 
+class Activity(TypedDict):
+    """A workload's rollout, or a Job's run. It has no end while it lasts."""
+
+    kind: Literal["rollout", "job"]
+    name: str
+    started_at: float
+    ended_at: float | None
+    has_failed: bool
+
+
 class DuringCommand(TypedDict, total=False):
     """The part of a run up to the end of COMMAND in `load SERVICE -- COMMAND`, if it had one."""
 
@@ -228,6 +238,7 @@ class LoadTimeline(LoadSummary):
     phases: list[PhaseChange]
     ready: dict[str, list[list[float]]]
     """By workload, each time at which its number of ready replicas changed, and that number."""
+    activities: list[Activity]
     write_buckets: list[WriteBucket]
     now: float
 
@@ -241,6 +252,10 @@ class LoadProgress(TypedDict):
     unsettled: str
     timeout_s: float | None
     unchanged_s: float
+    is_changing: bool
+    """Whether replicas have yet to settle, whatever the requests do."""
+    complete_s: float
+    """For how long after the client's last action every request has ended."""
     workloads: dict[str, list[JsonDict]]
     """By workload, the fields of each current `Replica`."""
     id_prefix: str

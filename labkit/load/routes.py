@@ -1,7 +1,8 @@
-"""The way of a request through a Gateway: the rule that it matches, and the listener's address."""
+"""The way of a request through a Gateway or an Ingress: its rule, and the proxy's address."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
@@ -12,7 +13,7 @@ from labkit.base.types import JsonDict
 
 
 class RouteEntry(NamedTuple):
-    """The HTTPRoute that takes a run's requests."""
+    """The HTTPRoute or Ingress that takes a run's requests."""
 
     name: str
     parent: JsonDict
@@ -27,7 +28,34 @@ def parent_of(route: JsonDict) -> JsonDict:
     return dict((route["spec"].get("parentRefs") or [{"name": ""}])[0])
 
 
-def entry_of(routes: Sequence[JsonDict], path: str, host: str) -> RouteEntry:
+def routes_of_ingress(ingress: JsonDict) -> list[JsonDict]:
+    """Return an Ingress in the form of HTTPRoutes, one for each of its paths."""
+
+    def route(host: str, path: JsonDict, backend: JsonDict) -> JsonDict:
+        # What ImplementationSpecific means is up to the controller. Often it is a pattern.
+        prefix = re.split(r"[(*]|\.\*", path.get("path", ""), maxsplit=1)[0]
+        match = {"path": {"type": path.get("pathType"), "value": prefix}}
+        services = [backend["service"]] if "service" in backend else []
+        rules = [{"matches": [match], "backendRefs": services}]
+        return {"metadata": ingress["metadata"], "spec": {"hostnames": [host], "rules": rules}}
+
+    routes = [
+        route(rule.get("host", ""), path, path["backend"])
+        for rule in ingress["spec"].get("rules") or ()
+        for path in (rule.get("http") or {}).get("paths") or ()
+    ]
+    return [*routes, route("", {}, ingress["spec"].get("defaultBackend") or {})]
+
+
+def addresses_of(obj: JsonDict) -> list[str]:
+    """Return the load balancer's addresses in the status of an Ingress or a Service."""
+    entries = ((obj.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
+    return [address for item in entries if (address := item.get("ip") or item.get("hostname"))]
+
+
+def entry_of(
+    routes: Sequence[JsonDict], path: str, host: str, kind: str = "httproute"
+) -> RouteEntry:
     """Return the route with the longest match for a path. Raises Conflict."""
     candidates = []
     for route in routes:
@@ -40,10 +68,10 @@ def entry_of(routes: Sequence[JsonDict], path: str, host: str) -> RouteEntry:
                 entry = RouteEntry(name, parent_of(route), hostnames[0], backend["name"])
                 candidates.append((length, entry))
     if not candidates:
-        names = " ".join(route["metadata"]["name"] for route in routes)
+        names = " ".join(dict.fromkeys(route["metadata"]["name"] for route in routes))
         raise Conflict(
             f"no rule of the route sends {host}{path} to a Service",
-            hint=f"choose --path and --host as in: kubectl describe httproute {names}",
+            hint=f"choose --path and --host as in: kubectl describe {kind} {names}",
         )
     return max(candidates, key=lambda candidate: candidate[0])[1]
 

@@ -18,7 +18,7 @@ from labkit.load.names import resolve_aims
 from labkit.load.options import LoadOptions, parse_options
 from labkit.load.pressure import watch_pressure
 from labkit.load.reader import ReadJob
-from labkit.load.record import LoadRecord, Replica
+from labkit.load.record import LoadRecord, Replica, Step
 from labkit.load.request import new_id_prefix
 from labkit.load.responses import why_mostly_failed, why_untested
 from labkit.load.results import (
@@ -31,6 +31,7 @@ from labkit.load.results import (
 )
 from labkit.load.sender import BUCKET_S, LateRequests, SendJob
 from labkit.load.settling import Unsettled
+from labkit.load.steps import HANG, HANG_TIMEOUT_S, RELEASE_STEPS, REPLACE
 from labkit.load.subject import LabNodes, LoadSubject
 from labkit.load.tally import Tally
 from labkit.load.traffic import Traffic
@@ -52,6 +53,8 @@ one second, after the change has reached it.
 """
 _QUIET_S_MIN, _QUIET_S_MAX, _QUIET_REQUESTS = 1.0, 3.0, 15
 """A workload has settled once it has answered for this long, and if possible this often."""
+_BROKEN_S = 4.0
+"""A version that fails for this long is broken. The next step of its release may repair that."""
 
 
 class Load:
@@ -67,7 +70,8 @@ class Load:
         self.id, self.name = new_id()[:12], subject.name
         self.started_at, self.ended_at = time.time(), 0.0
         self._route, self._aims = subject.route, options.aims or [subject.name]
-        self._nodes = nodes
+        self._subject, self._nodes = subject, nodes
+        self._timeout_s = target.timeout_s
         self._record = record = LoadRecord(
             self.name, subject.orchestrator, is_behind_gateway=bool(subject.route)
         )
@@ -82,6 +86,7 @@ class Load:
             aims=options.aims,
             is_disturbed=lambda: self._actions.disturbance is not None,
             on_stopping=self._order_late_requests,
+            on_sample=self._retarget,
         )
         self._writes: WriteChecker | None = None
         if options.read:
@@ -149,6 +154,15 @@ class Load:
         until = self._watcher.sampled_at + _LATE_S
         self._traffic.send_late(LateRequests(replica.name, replica.address, replica.port, until))
 
+    def _retarget(self) -> None:
+        """Follow a port that has moved, and let requests wait longer for a frozen dependency."""
+        target, disturbance = self._traffic.job.target, self._actions.disturbance
+        is_hanging = disturbance and disturbance.name == HANG
+        timeout_s = max(self._timeout_s, HANG_TIMEOUT_S if is_hanging else 0)
+        desired = replace(target, port=self._subject.moved_port or target.port, timeout_s=timeout_s)
+        if desired != target:
+            self._traffic.retarget(desired)
+
     # -- the client's actions ----------------------------------------------------------------------
 
     def mark(self, body: Mapping[str, object]) -> DisturbanceResult | dict[str, object]:
@@ -158,6 +172,7 @@ class Load:
         "acted" follows any change, and starts the wait for the workload to settle. The response to
         "end" is the disturbance's result. "read" pauses the requests and starts a read-back, and
         "resume" ends the pause. "files" reports in which files of a workload the writes were found.
+        "returned" ends the absence of a dependency, and "phase" names the version that now writes.
         """
         now, actions = time.time(), self._actions
         match body:
@@ -166,13 +181,19 @@ class Load:
                 self._await_settled_workloads()
             case {"event": "read"} if self._writes:
                 self._await_settled_workloads()
-                self._writes.start_read_back(actions)
+                is_replaced = bool(body.get("after_replacement"))
+                self._writes.start_read_back(actions, after_replacement=is_replaced)
+            case {"event": "phase", "name": str(name)}:
+                if self._writes:
+                    self._writes.begin_phase(name)
             case {"event": "resume"}:
                 self._traffic.resume()
             case {"event": "files", "workload": str(workload), "files": dict(files)}:
                 self._workload(workload).data_files = files
             case {"event": "acted"}:
                 actions.acted_at = now
+            case {"event": "returned"} if actions.disturbance:
+                self._record.steps[-1].returned_at = now
             case {"event": "begin", "name": str(name), "action": str(action)}:
                 actions.disturbance = LoadDisturbance(
                     name=name,
@@ -182,7 +203,14 @@ class Load:
                     skipped=bool(body.get("skipped")),
                     workload=self._workload(str(body.get("workload", self.name))).name,
                 )
+                self._retarget()
+                step = Step(name, actions.disturbance.workload, now)
+                step.timeout_s = self._traffic.job.target.timeout_s
+                self._record.steps.append(step)
             case {"event": "end", "problem": str(problem)} if actions.disturbance:
+                self._record.steps[-1].ended_at = now
+                if isinstance(unhealthy := body.get("unhealthy"), list):
+                    self._record.steps[-1].unhealthy = unhealthy
                 begun, actions.disturbance = actions.disturbance, None
                 answered = self._tally.answered_since(begun.started_at)
                 ended = replace(begun, ended_at=now, problem=problem, answered=answered)
@@ -211,6 +239,9 @@ class Load:
             unsettled=unsettled.reason if unsettled else "",
             timeout_s=unsettled.timeout_s if unsettled else None,
             unchanged_s=time.time() - self._changed_at(),
+            is_changing=self._watcher.sampled_at <= self._actions.acted_at
+            or self._watcher.unsettled() is not None,
+            complete_s=tally.complete_until - self._actions.acted_at,
             workloads={
                 name: [replica._asdict() for replica in workload.current()]
                 for name, workload in record.workloads.items()
@@ -229,7 +260,11 @@ class Load:
         record, disturbance = self._record, self._actions.disturbance
         if self._watcher.sampled_at <= self._actions.acted_at:
             return Unsettled("the orchestrator has not answered")
-        if disturbance and self._workload(disturbance.workload).changed_at < disturbance.started_at:
+        if (
+            disturbance
+            and disturbance.name not in (HANG, *RELEASE_STEPS)  # these may change no replica
+            and self._workload(disturbance.workload).changed_at < disturbance.started_at
+        ):
             return Unsettled("the orchestrator has not reacted")
         if unsettled := self._watcher.unsettled():
             return unsettled
@@ -237,7 +272,9 @@ class Load:
         quiet_from = self._tally.complete_until - quiet_s
         is_failing = record.losses and record.losses[-1].sent_at > quiet_from
         if is_failing and not record.is_switched_off:
-            return Unsettled(f"requests still fail ({record.losses[-1].reason})")
+            is_release = disturbance and disturbance.name in RELEASE_STEPS
+            reason = f"requests still fail ({record.losses[-1].reason})"
+            return Unsettled(reason, _BROKEN_S if is_release else None)
         if self._changed_at() > quiet_from:
             return Unsettled("requests are still in flight")
         return None
@@ -285,10 +322,13 @@ class Load:
             summary["writes"] = self._writes.summary()
         if self._actions.planned:
             results = self._disturbance_results()
-            planned = len(self._actions.planned) * len(self._aims)
-            disturbed = {result["workload"] for result in results if not result["skipped"]}
+            planned = len(self._actions.planned)
+            tests = [item for item in results if not item["skipped"] and item["name"] != REPLACE]
+            disturbed = {result["workload"] for result in tests}
             summary["disturbances"] = results
             summary["verdict"] = overall_verdict(results, planned, summary.get("writes"))
+            if summary["untested"] and summary["verdict"] == "passed":
+                summary["verdict"] = "inconclusive"
             summary["left_alone"] = [name for name in record.workloads if name not in disturbed]
         return summary
 
@@ -331,6 +371,7 @@ class Load:
             replicas=self._watcher.replicas,
             phases=self._watcher.phases,
             ready=self._watcher.ready,
+            activities=self._watcher.activities(),
             write_buckets=self._writes.buckets() if self._writes else [],
             now=time.time(),
         )

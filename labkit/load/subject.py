@@ -8,10 +8,13 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from typing import NamedTuple, Protocol
+from types import MappingProxyType
+from typing import Literal, NamedTuple, Protocol
 
 from labkit.load.exchange import Target
 from labkit.load.record import Orchestrator, Replica
+
+JobState = Literal["running", "complete", "failed"]
 
 
 class Observation(NamedTuple):
@@ -40,7 +43,11 @@ class LoadSubject(Protocol):
     """The workload that receives the requests."""
     orchestrator: Orchestrator
     route: str
-    """The HTTPRoute through which the requests go, or ""."""
+    """The HTTPRoute or Ingress through which the requests go, or ""."""
+    jobs: Mapping[str, JobState] = MappingProxyType({})
+    """The application's Jobs at the latest `observe`."""
+    moved_port: int = 0
+    """The port that the engine has chosen for the requests since `target`, or 0."""
 
     async def target(self, port: int) -> Target:
         """Return the address for requests; `port` 0 is the first. Raises LabkitError."""

@@ -94,7 +94,7 @@ class ServiceSubject(LoadSubject):
                 spec["ContainerSpec"]["Image"], spec
             )
         return Replica(
-            name=f"{service}.{slot_of(task)}.{task['ID'][:12]}",
+            name=task_name(service, task),
             node=self._hostnames[task.get("NodeID", "")],
             address=address,
             version=self._task_versions.get(task["ID"], ""),
@@ -107,6 +107,11 @@ class ServiceSubject(LoadSubject):
             container=container.get("ContainerID", ""),
             mounts=_mounts_of(spec["ContainerSpec"]),
         )
+
+
+def task_name(service: str, task: JsonDict) -> str:
+    """Return the name that a task has in a run's record."""
+    return f"{service}.{slot_of(task)}.{task['ID'][:12]}"
 
 
 def _stack_of(service: JsonDict) -> str:

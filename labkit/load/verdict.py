@@ -53,7 +53,7 @@ class ClientActions:
     acted_at: float = 0.0
     """When it last changed anything."""
     planned: list[str] = field(default_factory=list)
-    """The names of the disturbances that each aim is to get."""
+    """The name of each step that the client is to take."""
     disturbance: LoadDisturbance | None = None
     """The one that has begun and not ended."""
     results: list[DisturbanceResult] = field(default_factory=list)
@@ -64,13 +64,13 @@ def judge(record: LoadRecord, disturbance: LoadDisturbance) -> DisturbanceResult
     start, end = disturbance.started_at, disturbance.ended_at
     # A request that was already in flight belongs to the disturbance that broke it.
     losses = [loss for loss in record.losses if loss.ended_at >= start and loss.sent_at <= end]
-    causes = explain_losses(record, losses, [disturbance.victim])
+    causes = explain_losses(record, losses, [disturbance.victim], since=start)
     avoidable = {cause["cause"] for cause in causes if not cause["unavoidable"]}
     problem = disturbance.problem
     verdict: DisturbanceVerdict
     if disturbance.skipped:
         verdict = "skipped"
-    elif avoidable == {Kind.MACHINE}:
+    elif avoidable and avoidable <= {Kind.MACHINE, Kind.RATE_LIMIT}:
         verdict = "inconclusive"
     elif avoidable or problem:
         verdict = "failed"

@@ -8,8 +8,9 @@ import time
 from collections.abc import Callable, Iterable, Mapping
 
 from labkit.base.errors import LabkitError
+from labkit.load.activities import note_jobs, rollouts_of
 from labkit.load.record import LoadRecord, Replica
-from labkit.load.results import PhaseChange, ReplicaChange
+from labkit.load.results import Activity, PhaseChange, ReplicaChange
 from labkit.load.sender import STALL_S
 from labkit.load.settling import Unsettled, unsettled_replicas
 from labkit.load.subject import LabNodes, LoadSubject, Observation
@@ -29,9 +30,12 @@ class WorkloadWatcher:
         aims: Iterable[str],
         is_disturbed: Callable[[], bool],
         on_stopping: Callable[[Replica], None],
+        on_sample: Callable[[], None],
     ) -> None:
         self._subject, self._nodes, self._record = subject, nodes, record
         self._is_disturbed, self._on_stopping = is_disturbed, on_stopping
+        self._on_sample = on_sample
+        self._jobs: list[Activity] = []
         self._awaited = {subject.name, *aims}
         """The workloads that must settle."""
         self.samples = {subject.name: Observation()}
@@ -49,6 +53,8 @@ class WorkloadWatcher:
                 began_at = time.time()
                 self._add_samples(await self._subject.observe())
                 self.sampled_at = began_at
+                note_jobs(self._jobs, self._subject.jobs, time.time())
+                self._on_sample()
                 # Another cluster's API may be slow just because it is far away.
                 if self._nodes is not None and time.time() - due_at > STALL_S:
                     self._record.stalls.append((due_at, time.time()))
@@ -88,6 +94,12 @@ class WorkloadWatcher:
         counts = self.ready.setdefault(record.name, [])
         if not counts or counts[-1][1] != ready:
             counts.append([now, ready])
+
+    def activities(self) -> list[Activity]:
+        """Return the application's rollouts and Jobs so far, in order."""
+        workloads = self._record.workloads.values()
+        rollouts = [rollout for record in workloads for rollout in rollouts_of(record)]
+        return sorted([*self._jobs, *rollouts], key=lambda activity: activity["started_at"])
 
     def await_all_settled(self) -> None:
         """Wait from now on for every workload that is settled now. The others were broken."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
@@ -11,7 +11,7 @@ from labkit.load.record import LoadRecord, Loss
 from labkit.load.results import RequestLoss
 
 _SPAN_GAP_S = 1.5
-UNAVOIDABLE = (Kind.CRASH, Kind.NODE, Kind.STORE_DOWN, Kind.RESTART)
+UNAVOIDABLE = (Kind.CRASH, Kind.NODE, Kind.STORE_DOWN, Kind.RESTART, Kind.TAKEN_AWAY, Kind.REPLACED)
 """The causes that no manifest prevents."""
 
 
@@ -116,6 +116,46 @@ WORDINGS = {
         "Its client must open a new connection after an error, as a connection pool does, and "
         "look the name up again. If the client's log says so, restart it: it is still broken.",
     ),
+    Kind.NO_TIMEOUT: Wording(
+        "no timeout",
+        "While {dependency} did not answer, requests waited {detail} s without any response.",
+        "Give every call to it a timeout, for connecting and for the answer, and then respond with "
+        "an error. If yours is longer on purpose, raise --timeout above it.",
+    ),
+    Kind.RESTARTED: Wording(
+        "restarted with its dependency",
+        "{who} failed the health check and got killed while {dependency} was away.",
+        "A `livenessProbe` must test only its own server: a restart does not bring the database "
+        "back, and delays the recovery. The same holds for a `readinessProbe`.",
+        "A `healthcheck` must test only its own server: a new task does not bring the database "
+        "back, and delays the recovery.",
+    ),
+    Kind.TAKEN_AWAY: Wording(
+        "dependency was away",
+        "Requests failed while the test kept {dependency} away, until they reached it again.",
+        "No manifest prevents this. Clients must retry.",
+    ),
+    Kind.OLD_VERSION: Wording(
+        "first version broke",
+        "After the release had begun, the first version {detail}.",
+        "It has to work with what the second version's migration and writes leave in the store. "
+        "Add columns and fields in one release, and remove or rename them only in a later one.",
+    ),
+    Kind.NEW_VERSION: Wording(
+        "second version failed",
+        "The second version {detail}.",
+        "Its logs may say why. If it needs a migration, that must end before the version starts.",
+    ),
+    Kind.REPLACED: Wording(
+        "servers were replaced",
+        "Requests failed while the test replaced the servers, so that no cache could answer.",
+        "They do not count against the application.",
+    ),
+    Kind.RATE_LIMIT: Wording(
+        "rate limit",
+        "The application refused requests with status 429, because it limits their rate.",
+        "Lower --rate, or `rate` in labkit.toml.",
+    ),
     Kind.EMPTY_STORE: Wording(
         "store came back empty",
         "Requests have kept failing since {dependency} came back without its data, which was in "
@@ -168,39 +208,74 @@ _UNREADY_WITH_DEPENDENCY = Wording(
     "the Service at once, and even pages that need no database fail.",
     "A `healthcheck` must test only its own server, and not the database.",
 )
+_EXIT_WITH_DEPENDENCY = Wording(
+    "exited with its dependency",
+    "In {who}, a container exited while {dependency} was away.",
+    "Catch the error, respond with 503, and connect again later. Each exit lengthens the delay "
+    "before the next start, so the application recovers later than its dependency.",
+    "Catch the error, respond with 503, and connect again later. If Swarm has stopped it, its "
+    "`healthcheck` must test only its own server.",
+)
+_STILL_WAITING = Wording(
+    "no timeout",
+    "Requests began to wait when {dependency} stopped, and still waited long after it was ready "
+    "again.",
+    "Its client seems to wait on connections to the old one. Give it timeouts for connecting and "
+    "for each answer, and let it drop a connection whose time is up.",
+)
 
 
 def explain_losses(
-    record: LoadRecord, losses: Sequence[Loss], victims: Collection[str] = ()
+    record: LoadRecord, losses: Sequence[Loss], victims: Collection[str] = (), since: float = 0.0
 ) -> list[RequestLoss]:
-    """Return the `causes` of a result: one entry for each, with the most losses first."""
-    groups: dict[tuple[Kind, str], list[tuple[Loss, Cause]]] = {}
+    """Return the `causes` of a result: one entry for each, with the most losses first.
+
+    A replica that a probe has killed in a step after `since` counts even if no request was lost.
+    """
+    groups: defaultdict[tuple[Kind, str], _Group] = defaultdict(lambda: _Group([], []))
     for loss, cause in zip(losses, attribute(record, losses, victims), strict=True):
-        groups.setdefault((cause.kind, cause.dependency), []).append((loss, cause))
+        groups[cause.kind, cause.dependency].losses.append(loss)
+        groups[cause.kind, cause.dependency].causes.append(cause)
+    for step in record.steps:
+        for name in step.unhealthy if step.started_at >= since else ():
+            cause = Cause(Kind.RESTARTED, name, dependency=step.workload)
+            groups[cause.kind, cause.dependency].causes.append(cause)
     entries = [_entry(record, kind, group) for (kind, _), group in groups.items()]
     return sorted(entries, key=lambda entry: -entry["failed"])
 
 
-def _entry(record: LoadRecord, kind: Kind, group: Sequence[tuple[Loss, Cause]]) -> RequestLoss:
-    wording, noun = WORDINGS[kind], record.noun
-    names = sorted({cause.replica for _, cause in group} - {""})
-    who = f"{noun} {names[0]}" if len(names) == 1 else f"{len(names)} {noun}s"
-    details = Counter((cause.detail, cause.dependency) for _, cause in group)
-    [((detail, dependency), _)] = details.most_common(1)
+class _Group(NamedTuple):
+    losses: list[Loss]
+    causes: list[Cause]
+
+
+def _wording_of(kind: Kind, detail: str, dependency: str) -> Wording:
     if kind is Kind.UNREADY and dependency:
-        wording = _UNREADY_WITH_DEPENDENCY
+        return _UNREADY_WITH_DEPENDENCY
+    if kind is Kind.EXIT and dependency:
+        return _EXIT_WITH_DEPENDENCY
+    return _STILL_WAITING if kind is Kind.NO_TIMEOUT and not detail else WORDINGS[kind]
+
+
+def _entry(record: LoadRecord, kind: Kind, group: _Group) -> RequestLoss:
+    noun = record.noun
+    names = sorted({cause.replica for cause in group.causes} - {""})
+    who = f"{noun} {names[0]}" if len(names) == 1 else f"{len(names)} {noun}s"
+    details = Counter((cause.detail, cause.dependency) for cause in group.causes)
+    [((detail, dependency), _)] = details.most_common(1)
+    wording = _wording_of(kind, detail, dependency)
     sentence = wording.sentence.format(who=who, noun=noun, detail=detail, dependency=dependency)
     return RequestLoss(
         cause=kind.value,
         label=wording.label,
-        failed=len(group),
-        late=sum(bool(loss.late_for) for loss, _ in group),
+        failed=len(group.losses),
+        late=sum(bool(loss.late_for) for loss in group.losses),
         sentence=sentence[0].upper() + sentence[1:],
         remedy=wording.remedy_for(record),
         unavoidable=kind in UNAVOIDABLE,
         replicas=names,
         dependency=dependency,
-        spans=spans_of(loss.sent_at for loss, _ in group),
+        spans=spans_of(loss.sent_at for loss in group.losses),
     )
 
 

@@ -32,7 +32,7 @@ class LoadKind(Kind):
 
 def as_shown(load: _Load, policy: HelpPolicy) -> _Load:
     """Return a run's result, without its causes while finding them is the learner's task."""
-    has_causes = load.get("causes") or write_losses(load)
+    has_causes = any(item.get("causes") for item in _results_of(load)) or write_losses(load)
     if not has_causes or policy.allows(Help.DIAGNOSIS):
         return load
     shown = deepcopy(load)
@@ -41,9 +41,12 @@ def as_shown(load: _Load, policy: HelpPolicy) -> _Load:
     return shown
 
 
+def _results_of(load: LoadSummary) -> list[LoadSummary | DisturbanceResult]:
+    return [load, *load.get("disturbances", [])]
+
+
 def _remove_causes(load: LoadSummary) -> None:
-    results: list[LoadSummary | DisturbanceResult] = [load, *load.get("disturbances", [])]
-    for result in results:
+    for result in _results_of(load):
         result["causes"] = []
         if writes := result.get("writes"):
             writes["causes"] = []
@@ -90,7 +93,8 @@ def _losses(load: LoadSummary, when: str) -> Iterator[tuple[LoadKind, str]]:
     )
     avoidable = {cause["cause"]: cause for cause in causes if not cause["unavoidable"]}
     for cause in avoidable.values():
-        text = f"requests were lost {when}. {explanation_of(cause)}"
+        outcome = "requests were lost" if cause["failed"] else "replicas were restarted"
+        text = f"{outcome} {when}. {explanation_of(cause)}"
         yield LoadKind.REQUESTS_LOST, text.rstrip(".")
     for loss in {loss["cause"]: loss for loss in write_losses(load)}.values():
         text = f"acknowledged writes were missing {when}. {explanation_of(loss)}"

@@ -31,6 +31,7 @@ from labkit.load.kube_subject import KubeSubject
 from labkit.load.names import parse_name
 from labkit.load.options import LoadOptions
 from labkit.load.results import LoadProgress, LoadSummary, LoadTimeline
+from labkit.load.routes import addresses_of
 from labkit.load.run import LOADS_MAX, Load, start_load
 from labkit.load.subject import LoadSubject
 from labkit.load.swarm_subject import ServiceSubject
@@ -105,8 +106,8 @@ class _RemoteWorkload(KubeSubject):
 
     async def _address_of(self, service: JsonDict, port: int, host: str) -> Target:
         target = await super()._address_of(service, port, host)
-        for ingress in (service["status"].get("loadBalancer") or {}).get("ingress") or ():
-            return replace(target, host=ingress.get("ip") or ingress["hostname"])
+        for address in addresses_of(service):
+            return replace(target, host=address)
         ports = {entry["port"]: entry.get("nodePort") for entry in service["spec"]["ports"]}
         if ports.get(target.port):
             nodes = await self._cluster.objects("nodes", "")

@@ -7,11 +7,14 @@ from collections.abc import Callable, Sequence
 from typing import cast
 
 from labkit.base.errors import Conflict
+from labkit.base.polling import wait_until
 from labkit.client import LabClient
 from labkit.load.names import parse_name
+from labkit.load.record import Replica
 from labkit.load.results import LoadProgress, LoadTimeline, Untested, WriteSummary
 
-_POLL_S = 0.2
+_POLL_S = 0.1
+_FRESH_S = 0.75
 _SAMPLE_S = 1.5
 """How long the first responses are collected, so that they come from several replicas."""
 _SILENT_S = 12.0
@@ -34,6 +37,8 @@ class RunningLoad:
     def __init__(self, source: LabClient, identifier: str, report: Callable[[str], None]) -> None:
         self.source, self.report = source, report
         self.path = f"/v1/loads/{identifier}"
+        self.on_poll: Callable[[], None] | None = None
+        """It is called all the time while the client waits."""
 
     def mark(self, event: str, **fields: object) -> None:
         """Record an event, as `Load.mark` describes."""
@@ -45,13 +50,37 @@ class RunningLoad:
 
     def progress(self) -> LoadProgress:
         """Return `Load.progress`."""
+        if self.on_poll:
+            self.on_poll()
         return cast(LoadProgress, self.source.json("GET", f"{self.path}/progress"))
+
+    def replicas(self) -> dict[str, list[Replica]]:
+        """Return the current replicas of each workload."""
+        workloads = self.progress()["workloads"]
+        return {name: [Replica(**fields) for fields in items] for name, items in workloads.items()}
+
+    def ready_replicas(self) -> dict[str, list[Replica]]:
+        """Return those that are ready."""
+        workloads = self.replicas()
+        return {
+            name: [item for item in items if item.is_ready] for name, items in workloads.items()
+        }
+
+    def wait_for_responses(self) -> None:
+        """Wait until the requests of a moment have ended, which are sent from now on."""
+        self.mark("acted")
+        wait_until(lambda: self.progress()["complete_s"] > _FRESH_S, BASELINE_S, every_s=_POLL_S)
+
+    def wait_for_replicas(self, timeout_s: float) -> None:
+        """Wait for the replicas to settle, also while the requests are paused."""
+        self.mark("acted")
+        wait_until(lambda: not self.progress()["is_changing"], timeout_s, every_s=_POLL_S)
 
     def wait_for_requests(self) -> None:
         """Wait until requests are being sent, so that the run covers what happens next."""
         deadline = time.monotonic() + _SILENT_S
         while not self.progress()["sending"] and time.monotonic() < deadline:
-            time.sleep(_POLL_S / 4)
+            time.sleep(_POLL_S / 2)
 
     def wait_for_success(self, timeout_s: float) -> Untested | None:
         """Wait for a response below 400. Return `Untested` as soon as none is to be expected."""
@@ -81,20 +110,21 @@ class RunningLoad:
                 hint=untested["hint"],
             )
 
-    def read_back(self) -> WriteSummary:
+    def read_back(self, *, after_replacement: bool = False) -> WriteSummary:
         """Pause the requests until `resume`, and return the run's `writes` once all were read.
 
-        Raises Conflict if not even one write can be read.
+        Raises Conflict if not even one write can be read in the first read-back.
         """
-        self.mark("read")
-        started, has_reported = time.monotonic(), False
-        while self.progress()["is_reading"]:
-            if time.monotonic() - started > _SILENT_S and not has_reported:
-                self.report("  waiting: some writes have not been found yet")
+        self.mark("read", after_replacement=after_replacement)
+        has_reported = False
+        while (progress := self.progress())["is_reading"]:
+            if progress["waiting_for"] and not has_reported:
+                self.report(f"  waiting: {progress['waiting_for']}")
                 has_reported = True
             time.sleep(_POLL_S)
         load = self.summary()
-        if unreadable := load["writes"]["unreadable"]:
+        unreadable = load["writes"]["unreadable"]
+        if unreadable and not (load.get("disturbances") or load["writes"]["present"]):
             raise Conflict(
                 f"cannot test {load['service']}: no write can be read back: {unreadable['reason']}",
                 hint=unreadable["hint"],

@@ -16,8 +16,9 @@ from labkit.base.files.text_files import read_text
 from labkit.base.types import JsonDict
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.discovery import Kind
-from labkit.commands.kubectl.serialization import as_json, as_yaml, read_yaml
+from labkit.commands.kubectl.serialization import as_json, as_yaml
 from labkit.commands.kubectl.updates import path_of
+from labkit.commands.manifest_files import read_yaml
 from labkit.records.exam_journal import STEP_VARIABLE, note
 
 EDIT_FORMAT = '-o, --output string | The format to edit in: yaml or json (default "yaml")\n'

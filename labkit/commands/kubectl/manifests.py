@@ -5,19 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Any
 
 from labkit.base.errors import CommandError
-from labkit.base.files.text_files import read_bytes, read_stream
-from labkit.base.files.trees import paths_below
+from labkit.base.files.text_files import read_stream
 from labkit.base.types import JsonDict
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.discovery import Kind, ResourceRef, kind_without_discovery
-from labkit.commands.kubectl.serialization import read_yaml
-
-_EXTENSIONS = (".json", ".yaml", ".yml")
-_METADATA_TYPES = {"name": str, "namespace": str, "labels": dict, "annotations": dict}
-_TYPE_NAMES = {dict: "a map", list: "a list", str: "a string", bool: "a boolean"}
+from labkit.commands.manifest_files import objects_in, read_path, read_yaml
 
 
 def manifests(call: Call) -> Iterator[tuple[str, JsonDict]]:
@@ -45,35 +39,6 @@ def manifests(call: Call) -> Iterator[tuple[str, JsonDict]]:
                 yield source, item
     if not has_objects:
         raise CommandError("error: no objects passed to " + call.name)
-
-
-def objects_in(value: Any, source: str) -> Iterator[JsonDict]:
-    """Yield a manifest, or the items of a List, after checking the fields that the client reads."""
-
-    def check(field: str, content: Any, expected: type) -> None:
-        if content is not None and not isinstance(content, expected):
-            actual = _TYPE_NAMES.get(type(content), "a number")
-            raise CommandError(
-                f'error: error validating "{source}": {field} must be {_TYPE_NAMES[expected]}, '
-                f"not {actual}",
-                hint="put the value in quotes"
-                if expected is str and not isinstance(content, dict | list)
-                else "check its indentation, and any dash or colon in it",
-            )
-
-    check("an item", "" if value is None else value, dict)
-    for field in ("apiVersion", "kind"):
-        check(field, value.get(field), str)
-    if (value.get("kind") or "").endswith("List") and "items" in value:
-        check("items", value["items"], list)
-        for item in value["items"] or ():
-            yield from objects_in(item, source)
-        return
-    check("metadata", value.get("metadata"), dict)
-    metadata = value.get("metadata") or {}
-    for field, expected in _METADATA_TYPES.items():
-        check(f"metadata.{field}", metadata.get(field), expected)
-    yield {**value, "metadata": metadata} if "metadata" in value else value
 
 
 def manifest_names(call: Call) -> Iterator[ResourceRef]:
@@ -105,18 +70,7 @@ def _read_sources(call: Call, name: str) -> Iterator[tuple[str, bytes]]:
             raise CommandError(f'error: unable to read URL "{name}": {error.reason}') from None
         return
     path = call.cwd / Path(name).expanduser()
-    if path.is_dir():
-        entries = paths_below(path) if call.flags.get("recursive") else path.iterdir()
-        for file in sorted(entries):
-            if file.suffix in _EXTENSIONS and file.is_file():
-                yield str(file), read_bytes(file)
-        return
-    try:
-        yield name, read_bytes(path, name)
-    except FileNotFoundError:
-        raise CommandError(f'error: the path "{name}" does not exist') from None
-    except OSError as error:
-        raise CommandError(f"error: open {name}: {error.strerror}") from None
+    yield from read_path(path, name, is_recursive=bool(call.flags.get("recursive")))
 
 
 def target_objects(call: Call) -> list[tuple[Kind, JsonDict]]:

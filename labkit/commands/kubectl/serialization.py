@@ -5,15 +5,12 @@ from __future__ import annotations
 import io
 import json
 import re
-from collections.abc import Iterator
 from functools import lru_cache
 from typing import Any
 
 import yaml
 
-from labkit.base.errors import CommandError
-from labkit.base.files.text_files import decode, describe_yaml_error
-from labkit.base.files.yaml_loader import is_number, load_documents
+from labkit.base.files.yaml_loader import is_number
 
 _AMBIGUOUS_SCALAR = re.compile(r"(?:y|Y|n|N|[-+]?[0-9][0-9_]*(?::[0-5]?[0-9])+(?:\.[0-9_]*)?)\Z")
 _SURROGATE = re.compile("[\ud800-\udfff]")
@@ -84,22 +81,3 @@ def as_yaml(value: Any) -> str:
 def as_json(value: Any) -> str:
     """Serialize a value as indented JSON with sorted keys."""
     return json.dumps(value, indent=4, sort_keys=True, ensure_ascii=False) + "\n"
-
-
-def read_yaml(data: bytes, source: str) -> Iterator[dict[str, Any]]:
-    """Yield each manifest in a YAML stream. Raises CommandError with the line number."""
-    text = decode(data, source)
-    try:
-        for value in load_documents(text):
-            if not isinstance(value, dict) or not value.get("kind"):
-                raise CommandError(
-                    f'error: error validating "{source}": error validating data: [apiVersion not '
-                    "set, kind not set]; if you choose to ignore these errors, turn validation off "
-                    "with --validate=false"
-                )
-            yield value
-    except yaml.YAMLError as error:
-        raise CommandError(
-            f"error: error parsing {source}: error converting YAML to JSON: yaml: "
-            f"{describe_yaml_error(error, text)}"
-        ) from None

@@ -4,6 +4,7 @@ load web                                       fifty requests a second for ten s
 load web -- docker service update --image …    until that command and its effects have ended
 load deployment/web --rate 100                 the same for Kubernetes
 load deployment/web --disturb all              during a crash, a drain, a rollout and more
+load web --release shop:1,shop:2               while version 2 is released, and taken back
 load web -d 'item={{id}}' --read /items --disturb all --aim db     which writes does db lose?
 """
 
@@ -24,7 +25,7 @@ from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.lab.curl_flags import request_fields
 from labkit.commands.lab.scenario_variables import with_variables
-from labkit.commands.load_report import show_causes, show_result
+from labkit.commands.load_report import show_causes, show_result, show_step
 from labkit.load.application import FILE, described_directory, read_application, read_requests
 from labkit.load.options import LoadBody
 from labkit.load.request import Request
@@ -33,6 +34,7 @@ from labkit.load.scenario_table import parse_scenario
 if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.client.selection import Selection
+    from labkit.client.targets.disturbances.run import Course
     from labkit.client.targets.running_load import RunningLoad
     from labkit.commands.grammar.flags import Flags
     from labkit.commands.surface import Surface
@@ -40,6 +42,7 @@ if TYPE_CHECKING:
 
 
 _POLL_S = 0.25
+_REDRAW_S = 3.0
 _SECONDS_OF_A_COMMAND = 3600.0
 _SETTLE_S = 15.0
 _EXIT_CODES = {"passed": 0, "failed": 1, "inconclusive": 2}
@@ -51,14 +54,16 @@ TABLE = Command(
     """Send requests to a service at a steady rate, and count those that fail
 
 SERVICE is a Swarm service (web), a Compose service (compose/web), or in Kubernetes a workload
-(deployment/web), its Service (service/web) or a route (httproute/web). Each request is plain HTTP
-on a new connection. -X, -d and -H are curl's, and {{id}} in a path, body or header gives each
-request a value of its own. With -- COMMAND the load lasts until that command has ended and the
-service has settled. In a project with a labkit.toml, that file has the SERVICE, and its requests
-unless you give your own.
+(deployment/web), its Service (service/web) or a route (httproute/web, ingress/web). Each request is
+plain HTTP. -X, -d and -H are curl's, and {{id}} in a path, body or header gives each request a
+value of its own. With -- COMMAND the load lasts until that command has ended and the service has
+settled. In a project with a labkit.toml, that file has the SERVICE, and its requests unless you
+give your own.
 
 With --disturb, it crashes a container, deletes a Pod, scales down, cuts a node's power, drains a
-node and rolls the service out, and undoes each change. With --read, it checks after each that every
+node and rolls the service out, and undoes each change. A dependency that --aim names is also
+stopped for longer than the probes tolerate (outage), and frozen (hang). With --release, it releases
+a second version over the first, and goes back. With --read, it checks after each step that every
 acknowledged write is still there. The exit status is 0 if only unavoidable losses occurred, 1 if
 there were others, and 2 if the run was inconclusive.
 
@@ -79,7 +84,8 @@ there were others, and 2 if the run was inconclusive.
 --scenario string      | File with requests as in labkit.toml, such as a login before the writes
 --read-timeout float   | Seconds for which a write may be missing before it is lost (default 15)
 -n, --namespace string | Namespace, or Compose project; by default, that of kubectl's context
---disturb string       | Test with all, or some of crash,delete,scale,node,drain,rollout
+--disturb string       | Test with all, or some of crash,delete,scale,node,drain,rollout,outage,hang
+--release list         | Versions to release, as [FIRST,]SECOND: images, or paths of manifests
 --aim strings          | Workloads to disturb, such as statefulset/db, or all; by default, SERVICE
 --json                 | Print JSON for use in scripts
 """,
@@ -88,11 +94,11 @@ there were others, and 2 if the run was inconclusive.
 
 @dataclass(frozen=True, kw_only=True)
 class _Test:
-    """What a command line asks for. It has a `command`, or `disturbances`, or neither."""
+    """What a command line asks for. It has a `command`, or a `course`, or neither."""
 
     body: LoadBody
     command: list[str]
-    disturbances: list[str]
+    course: Course | None
     as_json: bool
 
     @property
@@ -110,7 +116,8 @@ def run(
 ) -> int:
     """Run one command line. Raises LabkitError with a hint for what cannot be done.
 
-    `show_picture` draws the timeline of a run that has read its writes back.
+    `show_picture` draws the timeline of a run that tests more than one workload's requests. It is
+    called before any text, and again whenever the picture is to be updated.
     """
     from labkit.client.diagnosis.load_results import as_shown
     from labkit.client.targets.running_load import RunningLoad
@@ -125,30 +132,65 @@ def run(
     )
     load: LoadSummary = lab.json("POST", "/v1/loads", test.body)
     running = RunningLoad(lab, load["id"], lambda line: surface.err(f"{for_terminal(line)}\n"))
+    is_about_application = (
+        test.reads_back or "aim" in test.body or (test.course and test.course.second)
+    )
+    if surface.keep or test.as_json or not is_about_application:
+        show_picture = None
     try:
+        if show_picture:
+            _keep_drawing(running, show_picture)
         _announce(load, note, test, running)
         code = _conduct(test, running, surface)
     finally:
         load = lab.json("POST", f"{running.path}/stop")
+        if show_picture:
+            show_picture(as_shown(running.summary(), selection.help))
         if load.get("disturbances") == []:  # it has lost requests without being disturbed
             show_causes(as_shown(load, selection.help), surface)
     if surface.keep:  # plot() needs the buckets
         load = running.summary()
-    show_result(as_shown(load, selection.help), surface, as_json=test.as_json)
-    if show_picture and test.reads_back and not (surface.keep or test.as_json):
-        show_picture(as_shown(running.summary(), selection.help))
-    elif surface.interactive and not surface.keep:
+    shown = as_shown(load, selection.help)
+    show_result(shown, surface, as_json=test.as_json, has_picture=show_picture is not None)
+    if surface.interactive and not (surface.keep or show_picture):
         surface.hint(f"to see the results over time: `{prog} view rollout`")
-    if test.disturbances:
+    if test.course:
         return _EXIT_CODES[load["verdict"]]
     if test.reads_back and code == 0:
         code = _EXIT_CODES[load["writes"]["verdict"]]
     return code or (_EXIT_CODES["inconclusive"] if load.get("untested") else 0)
 
 
+def _keep_drawing(running: RunningLoad, show_picture: Callable[[LoadTimeline], None]) -> None:
+    """Draw a run now, and every few seconds while the command waits."""
+    from labkit.client.diagnosis.load_results import as_shown
+
+    due_at = 0.0
+
+    def draw() -> None:
+        nonlocal due_at
+        if time.monotonic() >= due_at:
+            show_picture(as_shown(running.summary(), running.source.selection.help))
+            due_at = time.monotonic() + _REDRAW_S
+
+    running.on_poll = draw
+    draw()
+
+
+def _course(flags: Flags, selection: Selection, surface: Surface) -> Course | None:
+    """Return what --disturb and --release ask for. Raises LabkitError."""
+    from labkit.client.targets.disturbances.run import Course, parse_disturbances
+    from labkit.commands.lab.release_flag import parse_release
+
+    names = parse_disturbances(flags["disturb"]) if flags.given("disturb") else []
+    if not flags.given("release"):
+        return Course(disturbances=names) if names else None
+    first, second = parse_release(flags["release"], selection.paths, surface)
+    return Course(disturbances=names, first=first, second=second)
+
+
 def _parse(words: list[str], selection: Selection, surface: Surface, prog: str) -> _Test | None:
     """Return None if the line has only asked for help. Raises LabkitError."""
-    from labkit.client.targets.disturbances.run import parse_disturbances
     from labkit.client.targets.running_load import subject_name
 
     separator = words.index("--") if "--" in words else len(words)
@@ -161,18 +203,19 @@ def _parse(words: list[str], selection: Selection, surface: Surface, prog: str) 
     if not operand or (separator < len(words) and not command):
         raise InvalidParameter("missing service name or command", hint=f"{prog} load web")
     service = subject_name([operand])
-    disturbances = parse_disturbances(flags["disturb"]) if flags.given("disturb") else []
-    if disturbances and (command or flags.given("seconds")):
+    course = _course(flags, selection, surface)
+    if course and (command or flags.given("seconds")):
         raise InvalidParameter(
-            "--disturb decides what happens, and for how long",
+            f"--{'release' if course.second else 'disturb'} decides what happens, and for how long",
             hint="leave out --seconds and -- COMMAND",
         )
     body = _body(flags, described, selection, surface)
     body["service"] = service
-    body["keep-alive"] = bool(disturbances)
-    if (command or disturbances) and not flags.given("seconds"):
+    if course:
+        body["keep-alive"] = True
+    if (command or course) and not flags.given("seconds"):
         body["seconds"] = _SECONDS_OF_A_COMMAND
-    return _Test(body=body, command=command, disturbances=disturbances, as_json=flags["json"])
+    return _Test(body=body, command=command, course=course, as_json=flags["json"])
 
 
 def _announce(load: LoadSummary, note: str, test: _Test, running: RunningLoad) -> None:
@@ -193,10 +236,14 @@ def _announce(load: LoadSummary, note: str, test: _Test, running: RunningLoad) -
 
 def _conduct(test: _Test, running: RunningLoad, surface: Surface) -> int:
     """Do what is to happen under load. Return the exit status of the user's command, or 0."""
+    from labkit.client.diagnosis.load_results import as_shown
     from labkit.client.targets.disturbances.run import disturb
 
-    if test.disturbances:
-        disturb(running, test.disturbances, test.body["service"], test.body["namespace"])
+    def on_result(load: LoadTimeline) -> None:
+        show_step(as_shown(load, running.source.selection.help), surface)
+
+    if test.course:
+        disturb(running, test.course, test.body["service"], test.body["namespace"], on_result)
         return 0
     if test.reads_back:
         _prove_read(running)

@@ -27,8 +27,7 @@ from labkit.client.diagnosis.model import listed
 from labkit.client.kube import KubeClient
 from labkit.commands.explain import NO_EVIDENCE
 from labkit.commands.kubectl.discovery import RestMapper
-from labkit.commands.kubectl.manifests import objects_in
-from labkit.commands.kubectl.serialization import read_yaml
+from labkit.commands.manifest_files import objects_in, read_yaml
 
 _FILES_MAX = 100
 _BYTES_MAX = 256 * 1024

@@ -28,6 +28,7 @@ from labkit.daemon.docker_host.host import Host, open_host
 from labkit.daemon.labkitd.anchor_watch import AnchorWatch
 from labkit.daemon.labkitd.boxes import BoxRegistry
 from labkit.daemon.labkitd.hand_made import HandMade
+from labkit.daemon.labkitd.leftovers import Leftovers
 from labkit.daemon.labkitd.lesson import Lesson
 from labkit.daemon.labkitd.missing_features import MissingFeatures
 from labkit.daemon.labkitd.volume_trash import VolumeTrash
@@ -81,6 +82,7 @@ class Lab:
         self._kubernetes: KubernetesManager | None = None
         self._anchor_watch: AnchorWatch | None = None
         self._loads: Loads | None = None
+        self.leftovers = Leftovers(paths)
         self.controls = ControlProcesses(paths)
         """The control processes of this lab's clusters."""
         self.commons = SharedAgentState(paths, self.controls, opened)
@@ -249,6 +251,7 @@ class Lab:
     async def close(self) -> None:
         """Release the daemon's resources and remove the boxes. Containers keep running."""
         self.missing_features.close()
+        await self.leftovers.close()
         if self._loads is not None:
             await self._loads.close()
         await self.boxes.close()
@@ -283,6 +286,7 @@ class Lab:
     async def _take_down(self, *, remove_data: bool) -> int:
         from labkit.host.isolation import anchor
 
+        await self.leftovers.close()
         if self.lesson is not None:
             await self.lesson.suspend()
         running = len(await self.engine.containers.list())

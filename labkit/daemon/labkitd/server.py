@@ -87,6 +87,7 @@ async def _run(
                 with contextlib.suppress(OSError):
                     await loop.connect_accepted_socket(server, connection)
         _LOG.info("serving as pid %d, mode %s", os.getpid(), lab.mode)
+        lab.leftovers.start_undoing()
         trimmer = supervise("trim the heap", keep_heap_trimmed)
         await stopping.wait()
         trimmer.cancel()

@@ -221,7 +221,7 @@ class _Namespaces:
 
     async def objects(self, resource: str, namespace: str) -> list[JsonDict]:
         objects = await self._cluster.objects(resource)
-        return [obj for obj in objects if obj["metadata"].get("namespace") == namespace]
+        return [obj for obj in objects if namespace in ("", obj["metadata"].get("namespace"))]
 
 
 class _ComposeHost:

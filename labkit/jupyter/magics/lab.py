@@ -154,11 +154,14 @@ def run_capture(notebook: NotebookKernel, words: list[str], surface: NotebookSur
 def run_load(notebook: NotebookKernel, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.load import run
 
+    shown: set[str] = set()
+
     def show_picture(load: LoadTimeline) -> None:
         from labkit.views.common.display import show_static
         from labkit.views.rollout.picture import picture_of
 
-        show_static(*picture_of(load))
+        show_static(*picture_of(load), name=f"load-{load['id']}", update=load["id"] in shown)
+        shown.add(load["id"])
 
     return run(words, _lab_for(notebook, words), surface, prog="%lab", show_picture=show_picture)
 

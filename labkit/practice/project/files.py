@@ -8,7 +8,7 @@ from pathlib import Path
 
 from labkit.base.errors import Conflict, LabkitError, SystemFailure
 from labkit.base.files.written_files import WrittenFiles, content_hash
-from labkit.commands.kubectl.serialization import read_yaml
+from labkit.commands.manifest_files import read_yaml
 from labkit.lessons.progress.store import chosen_project
 from labkit.load.application import FILE, described_directory
 from labkit.practice.project.upgrade import earlier_versions

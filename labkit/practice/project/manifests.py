@@ -10,7 +10,7 @@ from typing import Any
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.files.text_files import read_bytes
 from labkit.base.types import JsonDict
-from labkit.commands.kubectl.serialization import read_yaml
+from labkit.commands.manifest_files import read_yaml
 from labkit.practice.project.runner import Unmet, require
 
 SUFFIXES = (".yaml", ".yml", ".json")

@@ -59,7 +59,7 @@ def _requests(trial: Trial) -> list[str]:
 
 @requirement("It survives a crash and the replacement of each part, without losing {a_write}")
 def survives(trial: Trial) -> Iterator[Verdict]:
-    arguments = [*_subject(trial), "--disturb", "crash,delete"]
+    arguments = [*_subject(trial), "--disturb", "crash,delete,outage"]
     if not trial.app.is_poll:
         yield expect_passed(disturb(trial, [*arguments, *_requests(trial)]))
         return

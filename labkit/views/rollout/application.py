@@ -1,11 +1,13 @@
 """The picture of a load run that reads its writes back, or disturbs other workloads.
 
-The disturbances, each workload's replicas, the requests and the writes share one time axis. So lost
-writes stand to the left of the failure that took them, and failed requests below it.
+The disturbances, each workload's replicas, the rollouts and Jobs, the requests and the writes share
+one time axis. So lost writes stand to the left of the failure that took them, and failed requests
+below it. It is narrow enough for a cell beside a terminal.
 """
 
 from __future__ import annotations
 
+import math
 import textwrap
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -18,19 +20,22 @@ from labkit.client.diagnosis.lost_writes import (
     totals_of,
     write_losses,
 )
-from labkit.load.results import DisturbanceResult, LoadTimeline, WriteLoss
+from labkit.load.results import Activity, DisturbanceResult, LoadTimeline, WriteLoss
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import Drawing, fit, fit_name, text_on
 from labkit.views.rollout.chart import FAILED, REQUEST_COLOURS, Scale, draw_bars, draw_seconds
 
-_WIDTH, _MARGIN, _LEFT = 760, 18, 178
+_WIDTH, _MARGIN, _LEFT = 540, 14, 140
 _LANE, _CHART, _LINE = 24, 56, 17
-_COLUMNS = 108
+_COLUMNS = 78
 _READY = OKABE_ITO["sky"]
+_ACTIVITY_COLOURS = {"rollout": OKABE_ITO["blue"], "job": OKABE_ITO["purple"]}
 _WRITE_COLOURS = {
     "present": OKABE_ITO["green"],
     "unread": OKABE_ITO["orange"],
     "inconsistent": OKABE_ITO["purple"],
+    "unfinished": OKABE_ITO["sky"],
+    "incompatible": OKABE_ITO["blue"],
     "lost": FAILED,
     "unknown": OKABE_ITO["yellow"],
 }
@@ -43,14 +48,18 @@ def draw_application(load: LoadTimeline, description: str) -> str:
     drawing = Drawing(_WIDTH, title, description)
     facts = f"{load['method']} {load['path']} · {load['actual_rate']:g} per second"
     drawing.heading(_MARGIN, 32, title, facts + (" · running" if load["running"] else ""), 15)
-    _headline(drawing, load, 55)
+    top = _headline(drawing, load, 38) + 16
     scale = Scale(load, _LEFT, _WIDTH - _MARGIN)
     results = [result for result in load.get("disturbances", ()) if not result["skipped"]]
-    top = 100 if results else 80
-    lanes_end = top + _LANE * len(load["ready"])
+    top += 26 if results else 0
+    rows: dict[str, list[Activity]] = {}
+    for activity in load.get("activities", ()):
+        rows.setdefault(activity_title(activity), []).append(activity)
+    lanes_end = top + _LANE * (len(load["ready"]) + len(rows))
     bottom = lanes_end + 18 + _CHART + (_CHART + 50 if "writes" in load else 0)
     _disturbance_bands(drawing, results, scale, top, bottom)
     _lanes(drawing, load, scale, top)
+    _activities(drawing, rows, scale, top + _LANE * len(load["ready"]), bottom)
     counts = {"answered": load["answered"], "failed": load["failed"]}
     _chart_label(drawing, "requests/s", counts, REQUEST_COLOURS, lanes_end + 18)
     draw_bars(
@@ -63,17 +72,50 @@ def draw_application(load: LoadTimeline, description: str) -> str:
     return drawing.document(_causes(drawing, load, y) + 8)
 
 
-def _headline(drawing: Drawing, load: LoadTimeline, y: float) -> None:
-    if "writes" in load:
-        writes = load["writes"]
-        is_bad, text = writes["verdict"] == "failed", totals_of(writes).partition(". ")[0]
-        if writes["lost"]:
-            text = f"{writes['lost']} of {writes['acknowledged']} acknowledged writes are gone."
-    else:
-        text = f"{load['answered'] + load['failed']} requests, {load['failed']} of them failed"
-        is_bad = load.get("verdict") == "failed"
-    text = fit(text, _WIDTH - 2 * _MARGIN, 13)
-    drawing.text(_MARGIN, y, text, size=13, classes="b", fill=FAILED if is_bad else "")
+def activity_title(activity: Activity) -> str:
+    """Return `rollout of web` or `Job migrate`."""
+    name = activity["name"].rpartition("/")[2]
+    return f"Job {name}" if activity["kind"] == "job" else f"rollout of {name}"
+
+
+def _headline(drawing: Drawing, load: LoadTimeline, y: int) -> int:
+    """Write what became of the requests and of the writes. Return where that ends."""
+    failed = load["failed"]
+    unavoidable = sum(cause["failed"] for cause in load["causes"] if cause["unavoidable"])
+    text = f"{failed or 'None'} of {load['answered'] + failed} requests failed"
+    if unavoidable:
+        text += f", {'all' if unavoidable == failed else unavoidable} of them unavoidably"
+    lines = [(f"{text}.", failed > unavoidable and not load["running"])]
+    if (writes := load.get("writes")) and writes["lost"]:
+        text = f"{writes['lost']} of {writes['acknowledged']} acknowledged writes are gone."
+        lines.append((text, True))
+    elif writes and load["running"]:
+        lines.append((f"{writes['acknowledged']} writes were acknowledged so far.", False))
+    elif writes:
+        text = totals_of(writes).partition(". ")[0].removesuffix(".")
+        lines.append((f"{text}.", writes["verdict"] == "failed"))
+    for text, is_bad in lines:
+        for line in textwrap.wrap(text, _COLUMNS - 12):
+            y += _LINE + 1
+            drawing.text(_MARGIN, y, line, size=13, classes="b", fill=FAILED if is_bad else "")
+    return y
+
+
+def _activities(
+    drawing: Drawing, rows: Mapping[str, Sequence[Activity]], scale: Scale, top: int, bottom: int
+) -> None:
+    """Draw a bar for each rollout and Job, and a line from its start through the charts."""
+    for index, (title, activities) in enumerate(rows.items()):
+        y = top + _LANE * index + 6
+        drawing.text(_MARGIN, y + 9, fit_name(title, _LEFT), size=12)
+        for activity in activities:
+            colour = FAILED if activity["has_failed"] else _ACTIVITY_COLOURS[activity["kind"]]
+            start = scale.x(activity["started_at"])
+            end = scale.x(activity["ended_at"] or scale.began + scale.span)
+            drawing.rect(start, y, round(max(end - start, 3), 1), 10, fill=colour, radius=2)
+            drawing.raw(
+                f'<path d="M{start:g} {y}V{bottom}" stroke="{colour}" stroke-dasharray="3 3"/>'
+            )
 
 
 def _badge(drawing: Drawing, x: float, y: float, number: int, verdict: str) -> None:
@@ -132,7 +174,7 @@ def _chart_label(
     y = top + 5
     drawing.text(_MARGIN, y, title, size=12, classes="b")
     for key, colour in colours.items():
-        if counts[key]:
+        if counts.get(key):
             y += 15
             drawing.rect(_MARGIN, y - 9, 10, 10, fill=colour, radius=2)
             drawing.text(_MARGIN + 15, y, f"{counts[key]} {key}", size=12)
@@ -154,14 +196,19 @@ def _writes(drawing: Drawing, load: LoadTimeline, scale: Scale, top: int, bottom
 def _disturbance_list(
     drawing: Drawing, results: Sequence[DisturbanceResult], load: LoadTimeline, top: int
 ) -> int:
-    """Name the numbered disturbances in two columns. Return where the next part begins."""
-    rows, column_width = (len(results) + 1) // 2, (_WIDTH - 2 * _MARGIN) // 2
-    for index, result in enumerate(results):
-        x, y = _MARGIN + column_width * (index // rows), top + 12 + 22 * (index % rows)
-        _badge(drawing, x + 9, y, index + 1, result["verdict"])
+    """Name the numbered disturbances, in two columns if they fit. Return where they end."""
+    texts = []
+    for result in results:
         lost = result["writes"]["lost"] if "writes" in result else 0
         text = f"{title_of(result, load)}: {result['verdict']}"
-        text += f", {count_of(lost, 'lost')}" if lost else ""
+        if failed := sum(item["failed"] for item in result["causes"] if not item["unavoidable"]):
+            text += f", {failed} request{'s' * (failed > 1)} lost"
+        texts.append(text + (f", {count_of(lost, 'lost')}" if lost else ""))
+    columns = 2 if max(map(len, texts), default=0) < _COLUMNS // 2 - 1 else 1
+    rows, column_width = math.ceil(len(results) / columns), (_WIDTH - 2 * _MARGIN) // columns
+    for index, (result, text) in enumerate(zip(results, texts, strict=True)):
+        x, y = _MARGIN + column_width * (index // rows), top + 12 + 22 * (index % rows)
+        _badge(drawing, x + 9, y, index + 1, result["verdict"])
         drawing.text(x + 24, y + 4, fit(text, column_width - 10), size=12)
     y = top + 22 * rows + 2
     if left_alone := load.get("left_alone"):
@@ -181,7 +228,8 @@ def _causes(drawing: Drawing, load: LoadTimeline, y: int) -> int:
         colour = _WRITE_COLOURS[first["state"]]
         y = _card(drawing, f"{total}: {first['label']}", [*times, explanation], colour, y)
     for loss in load["causes"]:
-        heading = f"{loss['failed']} request{'s' * (loss['failed'] != 1)} failed: {loss['label']}"
+        count = loss["failed"]
+        heading = f"{count or 'No'} request{'s' * (count > 1)} failed: {loss['label']}"
         colour = "var(--soft)" if loss["unavoidable"] else FAILED
         y = _card(drawing, heading, [explanation_of(loss)], colour, y)
     return y

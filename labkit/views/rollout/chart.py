@@ -36,7 +36,8 @@ class Scale:
 def draw_seconds(drawing: Drawing, scale: Scale, y: float) -> None:
     """Label the time axis."""
     steps = (1, 2, 5, 10, 20, 30, 60, 120, 300, 600)
-    step = next((step for step in steps if scale.span / step <= 12), 1800)
+    labels_max = (scale.right - scale.left) // 43
+    step = next((step for step in steps if scale.span / step <= labels_max), 1800)
     for second in range(0, int(scale.span) + 1, step):
         x = scale.x(scale.began + second)
         drawing.text(x, y, f"{second} s", size=12, classes="s", anchor="middle")

@@ -18,9 +18,10 @@ from labkit.load.results import (
     RequestBucket,
     RequestLoss,
 )
+from labkit.load.steps import RELEASE_STEPS
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import Drawing, fit
-from labkit.views.rollout.application import draw_application
+from labkit.views.rollout.application import activity_title, draw_application
 from labkit.views.rollout.chart import (
     BUCKET_S,
     FAILED,
@@ -57,19 +58,34 @@ def describe(load: LoadTimeline) -> str:
         title = title_of(result, load)
         events.append((result["started_at"], f"{title} begins: {result['action']}"))
         events.append((result["ended_at"], f"{title} ends: {result['verdict']}"))
+    for activity in load.get("activities", ()) if _is_about_application(load) else ():
+        title, outcome = activity_title(activity), "fails" if activity["has_failed"] else "ends"
+        events.append((activity["started_at"], f"{title} begins"))
+        events += [(activity["ended_at"], f"{title} {outcome}")] if activity["ended_at"] else []
     events += _failure_periods(load["buckets"])
     events.sort(key=lambda event: event[0])
     lines += [f"  {max(at - began, 0):6.1f} s  {text}" for at, text in events]
     lines += [f"  {count} × {reason}" for reason, count in load["failures"].items()]
     for cause in load.get("causes", ()):
         times = ", ".join(f"{start - began:.1f} s" for start, _ in cause["spans"])
-        lines.append(f"  {cause['failed']} lost, from {times}: {explanation_of(cause)}")
+        lost = f"{cause['failed']} lost, from {times}: " if times else ""
+        lines.append(f"  {lost}{explanation_of(cause)}")
     if writes := load.get("writes"):
         lines += [f"  {heading_of(item, load)} {explanation_of(item)}" for item in writes["causes"]]
         lines.append(f"  {totals_of(writes)}")
     if left_alone := load.get("left_alone"):
         lines.append(f"  Not disturbed: {', '.join(left_alone)}")
     return "\n".join(lines)
+
+
+def _is_about_application(load: LoadTimeline) -> bool:
+    """Return whether a run has more to show than one workload's replicas and requests."""
+    return (
+        "writes" in load
+        or any(aim != load["service"] for aim in load.get("aims", ()))
+        or any(activity["kind"] == "job" for activity in load.get("activities", ()))
+        or any(result["name"] in RELEASE_STEPS for result in load.get("disturbances", ()))
+    )
 
 
 def _disturbances(load: LoadTimeline) -> list[DisturbanceResult]:
@@ -104,7 +120,7 @@ def _outcome(load: LoadTimeline) -> str:
 
 def draw(load: LoadTimeline) -> str:
     """Return the view as an SVG document."""
-    if "writes" in load or any(aim != load["service"] for aim in load.get("aims", ())):
+    if _is_about_application(load):
         return draw_application(load, describe(load))
     title = f"{load['service']} under load"
     drawing = Drawing(_WIDTH, title, describe(load))

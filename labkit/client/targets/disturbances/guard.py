@@ -1,7 +1,7 @@
 """A process that outlives a killed `load --disturb`, and restores what that had changed.
 
 It waits for its stdin to close. It inherits the journal's lock, so no other run begins before it
-has finished. If it is killed too, the next run reads the journal.
+has finished. If it is killed too, the next run or the lab's next start reads the journal.
 """
 
 from __future__ import annotations

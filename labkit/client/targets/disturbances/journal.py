@@ -5,12 +5,31 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Callable
-from typing import Self
+from contextlib import suppress
+from typing import NamedTuple, Self
 
 from labkit.base.errors import Conflict, LabkitError, SystemFailure
 from labkit.base.files.stored_file import lock_file, replace_file
 from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
+
+
+class Origin(NamedTuple):
+    """The arguments of `open_workload` for a workload in the lab."""
+
+    service: str
+    namespace: str
+    sender: str
+
+
+def origins_in(paths: LabPaths) -> list[Origin]:
+    """Return a workload for each of the lab's own clusters that has changes to undo."""
+    origins = []
+    for path in sorted(paths.home.glob("disturbances/*.json")):
+        # The next run explains a damaged journal, and restores a cluster outside the lab.
+        with suppress(OSError, ValueError, LookupError, TypeError):
+            origins.append(Origin(*json.loads(path.read_bytes())[-1]["origin"]))
+    return origins
 
 
 class DisturbanceJournal:
@@ -19,6 +38,7 @@ class DisturbanceJournal:
     def __init__(self, cluster: str, paths: LabPaths) -> None:
         key = hashlib.sha256(cluster.encode()).hexdigest()[:16]
         self.path = paths.home / "disturbances" / f"{key}.json"
+        self.origin: Origin | None = None
 
     def __enter__(self) -> Self:
         try:
@@ -51,19 +71,25 @@ class DisturbanceJournal:
 
     def add(self, kind: str, what: str, **fields: object) -> None:
         """Record a change that is about to be made. Raises SystemFailure."""
-        self._write([*self.entries(), {"kind": kind, "what": what, **fields}])
+        self._write(
+            [*self.entries(), {"kind": kind, "what": what, "origin": self.origin, **fields}]
+        )
 
-    def restore(self, undo: Callable[[JsonDict], None]) -> None:
-        """Undo the changes, the latest first. Raises Conflict; what is left stays recorded."""
+    def restore(self, undo: Callable[[JsonDict], None], keep: int = 0) -> None:
+        """Undo all but the first `keep` changes, the latest first.
+
+        Raises Conflict; what is left stays recorded.
+        """
         entries = self.entries()
-        while entries:
+        while len(entries) > keep:
             entry = entries.pop()
             try:
                 undo(entry)
             except LabkitError as error:
                 raise Conflict(
                     f"cannot restore {entry['what']}: {error.message}",
-                    hint="the next run with --disturb tries again",
+                    hint=("the lab's next start, or " if entry.get("origin") else "")
+                    + "the next run with --disturb tries again",
                 ) from None
             self._write(entries)
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Sequence
+from collections import Counter
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from http import HTTPStatus
 
 from labkit.base.kubeapi.metadata import labels_of
@@ -14,12 +16,17 @@ from labkit.client import LabClient
 from labkit.client.kube import KubeClient
 from labkit.client.kube_api import KubeError
 from labkit.client.targets.disturbances.field_owners import FIELD_MANAGER, owners_of, with_owners
+from labkit.client.targets.disturbances.kube_objects import MERGE, ObjectChanges
+from labkit.client.targets.disturbances.kube_release import RESTARTED_AT, KubeRelease
+from labkit.client.targets.disturbances.probes import pod_tolerance_s
+from labkit.client.targets.disturbances.versions import Version
 from labkit.client.targets.disturbances.workload import (
     BLOCKED_S,
     RESTORE_S,
     ClusterWorkload,
     NotApplicable,
     Plan,
+    Release,
     field_of,
 )
 from labkit.load.record import Replica
@@ -27,7 +34,6 @@ from labkit.load.record import Replica
 _ATTEMPTS = 20
 _NODES = "/api/v1/nodes"
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
-_RESTARTED_AT = ("spec", "template", "metadata", "annotations", "kubectl.kubernetes.io/restartedAt")
 
 
 class KubeWorkload(ClusterWorkload):
@@ -40,7 +46,7 @@ class KubeWorkload(ClusterWorkload):
         super().__init__(
             "kubernetes" if lab else client.context.server, lab, sender, client.selection.paths
         )
-        self._client, self._name = client, name
+        self._client, self._namespace, self._name = client, namespace, name
         self._kind, _, own_name = name.partition("/")
         self._pods = f"/api/v1/namespaces/{namespace}/pods"
         apps = f"/apis/apps/v1/namespaces/{namespace}"
@@ -65,10 +71,6 @@ class KubeWorkload(ClusterWorkload):
     def plan_node(self, replicas: Sequence[Replica], store_nodes: Collection[str]) -> Plan:
         self._require_restart(replicas[0])
         return super().plan_node(replicas, store_nodes)
-
-    def plan_scale(self, replicas: Sequence[Replica]) -> Plan:
-        self._require_controller(is_scalable=True)
-        return super().plan_scale(replicas)
 
     def close(self) -> None:
         self._client.close()
@@ -131,9 +133,50 @@ class KubeWorkload(ClusterWorkload):
             stamp = micro_stamp(time.time())
             what = f"the revisions of {self._name}"
             self.journal.add("revision", what, path=self._revisions, stamp=stamp)
-            self._set(f"the template of {self._name}", self._path, _RESTARTED_AT, stamp)
+            self._set(f"the template of {self._name}", self._path, RESTARTED_AT, stamp)
 
         return Plan("replace every Pod", restart)
+
+    def plan_stop(self, _replicas: Sequence[Replica]) -> Callable[[], None]:
+        self._require_controller(is_scalable=True)
+        policy = ("spec", "persistentVolumeClaimRetentionPolicy", "whenScaled")
+        if field_of(self._client.get(self._path), policy) == "Delete":
+            raise NotApplicable("scaling it to 0 would delete its claims (`whenScaled: Delete`)")
+        return lambda: self._scale(0)
+
+    def plan_scale(self, replicas: Sequence[Replica]) -> Plan:
+        self._require_controller(is_scalable=True)
+        return super().plan_scale(replicas)
+
+    def plan_replace(self, replicas: Sequence[Replica]) -> Callable[[], object]:
+        if self._lab is None:  # it may have other users
+            return self.plan_rollout(replicas).perform
+        self._require_controller()
+
+        def delete() -> None:
+            for replica in replicas:
+                self._client.request("DELETE", f"{self._pods}/{replica.object_name}")
+
+        return delete
+
+    def plan_release(self, version: Version, workloads: Mapping[str, Sequence[Replica]]) -> Release:
+        return KubeRelease(self._client, self.journal, self._namespace, version).plan(workloads)
+
+    def tolerance_s(self, replicas: Sequence[Replica]) -> float:
+        names, now = {replica.object_name for replica in replicas}, time.time()
+        pods = self._client.get(self._pods)["items"]
+        own = [pod for pod in pods if pod["metadata"]["name"] in names]
+        return max((pod_tolerance_s(pod, now) for pod in own), default=0.0)
+
+    def probe_kills(self) -> Counter[str]:
+        kills, own_name = Counter[str](), self._name.partition("/")[2]
+        with suppress(KubeError):  # without the events, a restart is reported as an exit
+            path = f"/api/v1/namespaces/{self._namespace}/events"
+            for event in self._client.get(path, fieldSelector="reason=Killing")["items"]:
+                pod = event["involvedObject"]["name"]
+                if pod.startswith(own_name) and "failed liveness probe" in event.get("message", ""):
+                    kills[pod] += field_of(event, ("series", "count")) or event.get("count") or 1
+        return kills
 
     def _scale(self, count: int) -> None:
         what = f"the replicas of {self._name}"
@@ -168,18 +211,21 @@ class KubeWorkload(ClusterWorkload):
         for key in reversed(field):
             value = {key: value}
         query = {"fieldManager": FIELD_MANAGER}
-        self._client.request("PATCH", path, query, value, content="application/merge-patch+json")
+        self._client.request("PATCH", path, query, value, content=MERGE)
 
     def _undo(self, entry: JsonDict) -> None:
         try:
             if entry["kind"] == "revision":
                 wait_until(lambda: self._remove_revision(entry), RESTORE_S, every_s=0.5)
                 return
+            if entry["kind"] in ("object", "created"):
+                ObjectChanges(self._client, self.journal).undo(entry)
+                return
             obj, field = self._client.get(entry["path"]), tuple(entry["field"])
             if obj["metadata"]["uid"] != entry["uid"]:
                 return
             if field_of(obj, field) == entry["after"]:
-                is_added_annotation = field == _RESTARTED_AT and entry["before"] is None
+                is_added_annotation = field == RESTARTED_AT and entry["before"] is None
                 if is_added_annotation and len(field_of(obj, field[:-1])) == 1:
                     field = field[:-1]  # leave no empty map
                 self._patch(entry["path"], field, entry["before"])
@@ -207,7 +253,7 @@ class KubeWorkload(ClusterWorkload):
     def _remove_revision(self, entry: JsonDict) -> bool:
         """Delete the rollout's revision once it has no Pods, or `rollout undo` would choose it."""
         for revision in self._client.get(entry["path"])["items"]:
-            if field_of(revision.get("data", revision), _RESTARTED_AT) == entry["stamp"]:
+            if field_of(revision.get("data", revision), RESTARTED_AT) == entry["stamp"]:
                 if self._has_pods(revision):
                     return False
                 self._client.request("DELETE", f"{entry['path']}/{revision['metadata']['name']}")

@@ -6,6 +6,7 @@ from labkit.client import LabClient
 from labkit.client.kube import KubeClient
 from labkit.client.kubeconfig import read_context
 from labkit.client.targets.disturbances.compose import ComposeService
+from labkit.client.targets.disturbances.journal import Origin
 from labkit.client.targets.disturbances.kubernetes import KubeWorkload
 from labkit.client.targets.disturbances.service import Service
 from labkit.client.targets.disturbances.workload import Workload, node_engine
@@ -15,6 +16,13 @@ from labkit.client.targets.source import PublicApiSource
 
 def open_workload(source: LabClient, service: str, namespace: str, sender: str) -> Workload:
     """Return the workload that a run's summary calls `service`. Raises LabkitError."""
+    workload = _open(source, service, namespace, sender)
+    if not isinstance(source, PublicApiSource):
+        workload.journal.origin = Origin(service, namespace, sender)
+    return workload
+
+
+def _open(source: LabClient, service: str, namespace: str, sender: str) -> Workload:
     kind = service.rpartition("/")[0]
     if isinstance(source, PublicApiSource):
         if isinstance(source.target, ClusterTarget):

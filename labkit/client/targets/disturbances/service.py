@@ -3,21 +3,31 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing, suppress
 
+from labkit.base.errors import LabkitError
 from labkit.base.types import JsonDict
 from labkit.client import Client, LabClient
 from labkit.client.errors import ApiError
+from labkit.client.targets.disturbances.probes import DOCKER_RETRIES, health_tolerance_s
+from labkit.client.targets.disturbances.versions import Version
 from labkit.client.targets.disturbances.workload import (
     ClusterWorkload,
     NotApplicable,
     Plan,
+    Release,
     field_of,
+    require_images,
 )
 from labkit.load.record import Replica
+from labkit.load.swarm_subject import task_name
 
 _ATTEMPTS = 5
 _FORCE_UPDATE = ("TaskTemplate", "ForceUpdate")
+_CONTAINER = ("TaskTemplate", "ContainerSpec")
+_IMAGE = (*_CONTAINER, "Image")
 
 
 class Service(ClusterWorkload):
@@ -34,9 +44,16 @@ class Service(ClusterWorkload):
         raise NotApplicable("Swarm has no command that deletes a task")
 
     def plan_scale(self, replicas: Sequence[Replica]) -> Plan:
+        self._require_replicated()
+        return super().plan_scale(replicas)
+
+    def plan_stop(self, _replicas: Sequence[Replica]) -> Callable[[], None]:
+        self._require_replicated()
+        return lambda: self._scale(0)
+
+    def _require_replicated(self) -> None:
         if "Replicated" not in self._service()["Spec"]["Mode"]:
             raise NotApplicable("a global service cannot be scaled")
-        return super().plan_scale(replicas)
 
     def plan_drain(self, replicas: Sequence[Replica]) -> Plan:
         name = self._busiest_node(replicas, self._nodes_with_data())
@@ -55,6 +72,70 @@ class Service(ClusterWorkload):
         counter = (field_of(service["Spec"], _FORCE_UPDATE) or 0) + 1
         what, path = f"the specification of {self._name}", f"/services/{service['ID']}"
         return Plan("replace every task", lambda: self._set(what, path, _FORCE_UPDATE, counter))
+
+    def plan_replace(self, replicas: Sequence[Replica]) -> Callable[[], object]:
+        return self.plan_rollout(replicas).perform
+
+    def plan_release(self, version: Version, workloads: Mapping[str, Sequence[Replica]]) -> Release:
+        require_images(version, "Swarm")
+        images: dict[str, str] = {}
+        for name in workloads:
+            spec = self._client.json("GET", f"/services/{name}")["Spec"]
+            is_job = any(mode.endswith("Job") for mode in spec["Mode"])  # going back would rerun it
+            if not is_job and (image := version.image_for(field_of(spec, _IMAGE))):
+                images[name] = image
+
+        def update() -> None:
+            for name, image in images.items():
+                path = f"/services/{self._client.json('GET', f'/services/{name}')['ID']}"
+                self._set(f"the image of {name}", path, _IMAGE, image)
+
+        def check() -> str:
+            for name, image in images.items():
+                service = self._client.json("GET", f"/services/{name}")
+                if field_of(service["Spec"], _IMAGE) != image:
+                    return f"Swarm has rolled {name} back, because tasks of {image} failed"
+            return ""
+
+        return Release([], list(images), update, check)
+
+    def tolerance_s(self, replicas: Sequence[Replica]) -> float:
+        """Include the grace period, because only a task that has ended shows why."""
+        if not replicas:
+            return 0.0
+        check = field_of(self._service()["Spec"], (*_CONTAINER, "Healthcheck"))
+        if engine := self.engine_of(replicas[0]):  # only the container has the image's check too
+            with closing(engine):
+                container = engine.json("GET", f"/containers/{replicas[0].container}/json")
+            check = container["Config"].get("Healthcheck")
+        seconds = health_tolerance_s(check)
+        return seconds and seconds + replicas[0].grace_s
+
+    def probe_kills(self) -> Counter[str]:
+        query = {"filters": json.dumps({"service": [self._name]})}
+        return Counter(
+            task_name(self._name, task)
+            for task in self._client.json("GET", "/tasks", query=query)
+            if task["Status"]["State"] in ("failed", "complete") and self._was_unhealthy(task)
+        )
+
+    def _was_unhealthy(self, task: JsonDict) -> bool:
+        """Return whether Swarm has stopped a task for its health check.
+
+        The task says so only if its exit code is not 0. Otherwise its container still shows it.
+        """
+        if "unhealthy container" in task["Status"].get("Err", ""):
+            return True
+        identifier = field_of(task, ("Status", "ContainerStatus", "ContainerID"))
+        nodes = [name for name, node in self._nodes().items() if node["ID"] == task.get("NodeID")]
+        if not (identifier and nodes and (engine := self.engine_of(Replica("", nodes[0])))):
+            return False
+        with closing(engine), suppress(LabkitError):  # the container or its node is gone
+            container = engine.json("GET", f"/containers/{identifier}/json")
+            failures = field_of(container, ("State", "Health", "FailingStreak")) or 0
+            retries = field_of(container, ("Config", "Healthcheck", "Retries")) or DOCKER_RETRIES
+            return bool(failures >= retries)
+        return False
 
     def _scale(self, count: int) -> None:
         path = f"/services/{self._service()['ID']}"

@@ -9,16 +9,19 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import closing
 from typing import Any, NamedTuple
 
+from labkit.base.errors import InvalidParameter
 from labkit.base.lab.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.base.types import JsonDict
 from labkit.client import Client, LabClient
 from labkit.client.targets.disturbances.journal import DisturbanceJournal
+from labkit.client.targets.disturbances.versions import Version
 from labkit.load.record import Replica
 
 BLOCKED_S = 60.0
 """How long nothing may change before a workload counts as not recovering."""
 RESTORE_S = 120.0
+MIGRATION_S = 600.0
 _POWER_CUT_S = 5.0
 
 
@@ -33,6 +36,29 @@ class Plan(NamedTuple):
     perform: Callable[[], str | None]
     """Makes the change. It returns why it could not finish, if the workload prevented that."""
     victim: str = ""
+    unhealthy: Callable[[], list[str]] = list
+    """Returns afterwards which replicas the orchestrator has killed because a probe failed."""
+    check: Callable[[], str] = str
+    """Returns afterwards why the change has not lasted, or ""."""
+
+
+class Release(NamedTuple):
+    """The steps that bring an application to a version."""
+
+    migrations: list[Plan]
+    changed: list[str]
+    """The names of the objects that `perform` changes."""
+    perform: Callable[[], None]
+    check: Callable[[], str] = str
+
+
+def require_images(version: Version, orchestrator: str) -> None:
+    """Raise InvalidParameter if a version has manifests."""
+    if version.objects:
+        raise InvalidParameter(
+            f"cannot release {version.label}: those are manifests, and this is {orchestrator}",
+            hint="name two images, as in --release shop:1,shop:2",
+        )
 
 
 def field_of(value: Any, field: Sequence[str]) -> Any:
@@ -76,13 +102,62 @@ class Workload(ABC):
     @abstractmethod
     def plan_rollout(self, replicas: Sequence[Replica]) -> Plan: ...
 
+    @abstractmethod
+    def plan_stop(self, replicas: Sequence[Replica]) -> Callable[[], None]:
+        """Return the function that stops every replica until `restore`."""
+
+    @abstractmethod
+    def plan_replace(self, replicas: Sequence[Replica]) -> Callable[[], object]:
+        """Return the function that gives every replica a new process, as quickly as is safe."""
+
+    @abstractmethod
+    def plan_release(self, version: Version, workloads: Mapping[str, Sequence[Replica]]) -> Release:
+        """Return the steps for the whole application. Raises LabkitError."""
+
+    @abstractmethod
+    def tolerance_s(self, replicas: Sequence[Replica]) -> float:
+        """Return for how long its probes may fail before the orchestrator acts, or 0 if never."""
+
+    @abstractmethod
+    def probe_kills(self) -> Counter[str]:
+        """Return how often a failed probe has had each replica killed, as far as that is known."""
+
+    def plan_freeze(self, replicas: Sequence[Replica]) -> Callable[[], None]:
+        """Return the function that pauses every replica's container until `restore`."""
+        engines = [(replica, self.engine_of(replica)) for replica in replicas]
+        if not all(engine for _, engine in engines):
+            raise NotApplicable("labkit can freeze a container only in the lab")
+
+        def freeze() -> None:
+            for replica, engine in engines:
+                assert engine is not None
+                what = f"the paused container of {replica.object_name}"
+                self.journal.add("paused", what, node=replica.node, id=replica.container)
+                with closing(engine):
+                    engine.request("POST", f"/containers/{replica.container}/pause")
+
+        return freeze
+
+    def _unpause(self, entry: JsonDict) -> None:
+        """Resume a container, unless it is gone, or runs since its node has restarted."""
+        engine = self.engine_of(Replica("", entry["node"]))
+        assert engine is not None
+        with closing(engine):
+            response = engine.request("GET", f"/containers/{entry['id']}/json", check=False)
+            if response.status != 404 and response.json()["State"]["Paused"]:
+                engine.request("POST", f"/containers/{entry['id']}/unpause")
+
     def engine_of(self, replica: Replica) -> Client | None:
         """Return a new client of the engine that runs a replica, if labkit can reach that."""
         return node_engine(self._lab, replica.node) if self._lab else None
 
-    def restore(self) -> None:
-        """Undo the journal's changes, unless they were overwritten since. Raises Conflict."""
-        self.journal.restore(self._undo_entry)
+    def restore(self, keep: int = 0) -> None:
+        """Undo the changes after the first `keep`, unless overwritten since. Raises Conflict."""
+
+        def undo(entry: JsonDict) -> None:
+            (self._unpause if entry["kind"] == "paused" else self._undo_entry)(entry)
+
+        self.journal.restore(undo, keep)
 
     @abstractmethod
     def close(self) -> None:

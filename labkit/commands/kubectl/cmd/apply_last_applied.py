@@ -12,8 +12,8 @@ from labkit.commands.kubectl.editor import EDIT_FORMAT, edit_document
 from labkit.commands.kubectl.manifests import each_manifest, target_objects
 from labkit.commands.kubectl.options import DRY_RUN, FILES, OUTPUT, SELECTOR
 from labkit.commands.kubectl.printers.formats import format_object
-from labkit.commands.kubectl.serialization import read_yaml
 from labkit.commands.kubectl.updates import MERGE, print_write_result, send_patch
+from labkit.commands.manifest_files import read_yaml
 
 COMMANDS = (
     Command(

@@ -99,6 +99,8 @@ async def change_node(call: Call[Lab]) -> web.Response:
         )
     fleet = await call.state.fleet()
     node = await run_shielded(fleet.change_node(call.params["name"], action))
+    if action == "start":
+        call.state.leftovers.start_undoing()
     return json_response(node.to_json())
 
 
@@ -176,6 +178,7 @@ async def swarm_up(call: Call[Lab]) -> web.Response:
         )
     )
     await run_shielded(fleet.nodes.share(fleet.swarm_nodes(), mounts))
+    await call.state.leftovers.undo()
     return await swarm(call)
 
 

@@ -108,7 +108,9 @@ async def start(call: Call[Lab]) -> web.Response:
     work = cluster.start(
         nodes, hollow, control_planes, _binaries_request(body), requested_mounts(call, body)
     )
-    return json_response(await run_shielded(work))
+    status = await run_shielded(work)
+    await call.state.leftovers.undo()
+    return json_response(status)
 
 
 async def stop(call: Call[Lab]) -> web.Response:

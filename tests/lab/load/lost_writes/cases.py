@@ -27,7 +27,7 @@ class Case:
     application: str
     cause: str = ""
     aim: str = "all"
-    disturb: str = "all"
+    disturb: str = "crash,delete,scale,node,drain,rollout"
     edits: tuple[tuple[str, str, str], ...] = ()
     """The weakness: in each file, a text and its replacement."""
 

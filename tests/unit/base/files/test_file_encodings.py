@@ -20,7 +20,7 @@ from labkit.commands.docker.options.container import _read_lines
 from labkit.commands.docker.registry.credentials import Credentials, erase, store
 from labkit.commands.docker.swarm.secrets_configs import _read as read_secret
 from labkit.commands.kubectl.cmd.create_config import _data_sources
-from labkit.commands.kubectl.serialization import read_yaml
+from labkit.commands.manifest_files import read_yaml
 from labkit.daemon.api.registry.htpasswd import Accounts
 from labkit.host.engine.core.settings import read_settings
 from labkit.lessons.checks.exercise import Exercise
