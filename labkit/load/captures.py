@@ -41,7 +41,7 @@ class Query(NamedTuple):
 
     def find(self, exchange: Exchange) -> str | None:
         """Return the value, or None if the response has none that a request can carry."""
-        with suppress(ValueError, LookupError, TypeError, RecursionError):
+        with suppress(ValueError, LookupError, TypeError, RecursionError, re.error):
             for value in _FINDERS[self.kind](self.argument, exchange):
                 text = as_text(value)
                 is_scalar = isinstance(value, str | int | float)

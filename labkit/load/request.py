@@ -88,7 +88,7 @@ class Request:
         return replace(
             self,
             path=filled_path(self.path, values),
-            headers=tuple((name, fill(value, in_headers)) for name, value in self.headers),
+            headers=tuple((name, fill(value, in_headers).strip()) for name, value in self.headers),
             body=self.body and fill(self.body, values, escape),
         )
 

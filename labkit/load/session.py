@@ -11,7 +11,6 @@ that a message such as "order … was created" is not carried into a read.
 from __future__ import annotations
 
 import asyncio
-import re
 import secrets
 import time
 from collections.abc import Mapping
@@ -31,8 +30,8 @@ _LOGIN_PAUSE_S = 2.0
 _SETUP_TIMEOUT_S = 10.0
 """Hashing a password is slow on purpose."""
 _FIRST_LINE_MAX, _BODY_MAX, _READ_MAX = 1 << 10, 4 << 20, 32 << 20
-_FORM_REFUSALS = (400, 422)
-"""Flask and Rails answer so to a form whose session has ended."""
+_STALE_SETUP = (400, 404, 422)
+"""So is a form answered whose session has ended, or a write into something that is gone."""
 
 
 @dataclass(frozen=True, repr=False)
@@ -132,7 +131,7 @@ class Session:
         sent = await self._write(target, connections, identifier)
         status = sent.exchange.status
         may_need_login = sent.exchange.failure and (
-            0 < status < 400 or status in _FORM_REFUSALS or refusals.asks_for_login(sent.exchange)
+            0 < status < 400 or status in _STALE_SETUP or refusals.asks_for_login(sent.exchange)
         )
         if may_need_login and await self.log_in(target, logins) and not sent.may_be_stored:
             return await self._write(target, connections, identifier)
@@ -168,10 +167,23 @@ class Session:
         is_refused = not is_acknowledgement(exchange.status) or refusals.error_in(exchange)
         if is_refused or refusals.asks_for_login(exchange):
             return refusals.describe(exchange)
-        usual = self.state.confirmation
-        if usual is not None and not _is_alike(usual, refusals.redirect_of(exchange)):
+        if self._is_unusual(refusals.redirect_of(exchange)):
             return f"{refusals.describe(exchange)}, unlike a write that is stored"
         return ""
+
+    def _is_unusual(self, redirect: str) -> bool:
+        """Return whether a write was answered otherwise than one that was then found.
+
+        A form that has failed is often shown again with status 200, or leads back to an earlier
+        page. Any other redirect may be to the new record.
+        """
+        if (usual := self.state.confirmation) is None:
+            return False
+        if not (usual and redirect):
+            return usual != redirect
+        steps = (*self.scenario.setup, *self.scenario.before_write)
+        earlier = {"/", *(step.request.path.partition("?")[0] for step in steps)}
+        return redirect.partition("?")[0] in earlier - {usual.partition("?")[0]}
 
     async def read(self, target: Target, identifier: str, values: Mapping[str, str]) -> Exchange:
         """Read a write, with the `values` that it was made with, and with today's login."""
@@ -194,22 +206,6 @@ def _new_state(scenario: Scenario) -> SessionState:
     # The password has every kind of character on which a policy may insist.
     values |= {"user": f"labkit{secrets.token_hex(4)}", "password": f"Xy7!{secrets.token_hex(8)}"}
     return SessionState(values)
-
-
-def _is_alike(usual: str, other: str) -> bool:
-    """Return whether two redirects lead to the same kind of page, as /notes/7 and /notes/8 do.
-
-    A form that has failed is often shown again with status 200, or leads to the start page.
-    """
-    if not (usual and other):
-        return usual == other
-    first, second = (url.partition("?")[0].split("/") for url in (usual, other))
-    return len(first) == len(second) and all(map(_is_same_part, first, second))
-
-
-def _is_same_part(usual: str, other: str) -> bool:
-    are_words = all(re.fullmatch(r"[a-z._-]*", part) for part in (usual, other))
-    return usual == other or (bool(usual and other) and not are_words)
 
 
 def _prepared(

@@ -50,7 +50,7 @@ def notes_on(writes: WriteSummary) -> list[str]:
         notes.append(f"Next, {writes['hint']}.")
     if count := writes["new_logins"]:
         times = "once" if count == 1 else f"{count} times"
-        notes.append(f"The application refused the login, so the setup was repeated {times}.")
+        notes.append(f"After refused requests, the setup was repeated {times} to log in again.")
     if writes["verdict"] == "passed":
         notes.append(f"Not tested: {'; '.join(writes['not_tested'])}.")
     return notes

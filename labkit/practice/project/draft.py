@@ -59,7 +59,6 @@ _STORE_IMAGES = re.compile(
     r"(postgres|postgis|mysql|mariadb|redis|valkey|mongo|rabbitmq|minio|couchdb|cassandra)\b"
 )
 _PROXY_IMAGES = re.compile(r"(nginx|httpd|caddy|haproxy|traefik|envoy)\b")
-_SECRET_NAME = re.compile(r"(?i)secret|token|passw|key|credential|auth")
 _DEPLOY_DIRECTORIES = ("k8s", "kubernetes", "manifests", "deploy", "deployment", "kustomize")
 
 
@@ -178,7 +177,7 @@ def _builds(directory: Path, project: str, built: dict[str, _Service]) -> dict[s
             {} if Path(dockerfile) == Path(context, "Dockerfile") else {"dockerfile": dockerfile}
         )
         build |= {"target": target} if (target := service["build"].get("target")) else {}
-        build |= {"args": args} if (args := _build_arguments(service)) else {}
+        build |= {"args": args} if (args := _build_arguments(directory, service)) else {}
         value = context if len(build) == 1 else build
         image = _repository(service)
         if image or value not in builds.values():
@@ -186,14 +185,11 @@ def _builds(directory: Path, project: str, built: dict[str, _Service]) -> dict[s
     return builds
 
 
-def _build_arguments(service: _Service) -> dict[str, str]:
-    """Return the arguments that have a value, without those that may be secrets from `.env`."""
-    arguments = service["build"].get("args") or {}
-    return {
-        name: str(value)
-        for name, value in arguments.items()
-        if value is not None and not _SECRET_NAME.search(name)
-    }
+def _build_arguments(directory: Path, service: _Service) -> dict[str, str]:
+    """Return the arguments whose values are in the Compose files. Others may be secrets."""
+    text = "".join(map(read_text, filter(Path.is_file, directory.glob("*compose*.y*ml"))))
+    arguments = (service["build"].get("args") or {}).items()
+    return {name: str(value) for name, value in arguments if value and str(value) in text}
 
 
 def _from_dockerfile(path: Path) -> dict[str, Any]:

@@ -19,12 +19,11 @@ from labkit.lessons.checks.availability import REQUESTS, expect_no_failures
 from labkit.lessons.checks.checks import Verdict, expect
 from labkit.lessons.checks.state.commands import record_command, recording
 from labkit.lessons.checks.state.errors import CannotJudge
-from labkit.load import refusals
 from labkit.load.options import LoadBody
 from labkit.load.results import LoadSummary
 from labkit.practice.project.runner import TIMED_OUT, Unmet, tail
 from labkit.practice.project.trial import REQUEST_S, Trial
-from labkit.practice.project.writes import scenario_of
+from labkit.practice.project.writes import require_no_rate_limit, scenario_of
 
 _PAUSE_S, _LOAD_S, _DISTURB_S = 0.05, 600.0, 780.0
 _TRAFFIC = """rm -f /tmp/stop /tmp/done
@@ -76,9 +75,8 @@ def measure(trial: Trial, service: str, namespace: str = "default") -> Iterator[
 def expect_no_loss(load: JsonDict, hint: str) -> Verdict:
     """Judge the result of `measure`. A failure names its cause, if the record shows one."""
     causes = [cause["cause"] for cause in load["causes"]]
-    for reason in load["failures"]:
-        if refusals.RATE_LIMIT in reason:
-            raise CannotJudge(f"the run was inconclusive: {reason}", hint=refusals.hint_for(reason))
+    for reason in load.get("failures", ()):
+        require_no_rate_limit(reason)
     if load["problem"] or set(causes) == {"machine"}:
         reason = load["problem"] or "requests timed out while the machine was overloaded"
         raise CannotJudge(reason, hint="check again")
@@ -115,6 +113,7 @@ def disturb(trial: Trial, arguments: Sequence[str]) -> LoadSummary:
     if result.exit_code == TIMED_OUT:
         raise CannotJudge("the disturbances took too long", hint="check again on a quieter machine")
     if not result.stdout:
+        require_no_rate_limit(" ".join(tail(result.stderr, 3).split()))
         raise Unmet(tail(result.stderr, 3), "an application that works before it is disturbed")
     return cast(LoadSummary, json.loads(result.stdout))
 
@@ -126,8 +125,7 @@ def _why_inconclusive(load: LoadSummary) -> tuple[str, str]:
     if untested := load.get("untested"):
         return untested["reason"], untested["hint"]
     for reason in load.get("failures", ()):
-        if refusals.RATE_LIMIT in reason:
-            return reason, refusals.hint_for(reason)
+        require_no_rate_limit(reason)
     problems = [result["problem"] for result in load["disturbances"] if result["problem"]]
     return next(iter(problems), "the machine was overloaded"), "check again"
 

@@ -167,7 +167,7 @@ class MarkedWrites(Ledger):
                 writes.append(write_of(scenario, identifier, time.time(), sent.values))
                 return expect(True, expected="", found="")
             problem = sent.exchange.describe()[1]
-            _require_no_rate_limit(problem)
+            require_no_rate_limit(problem)
             if 400 <= status < 500 and SETUP not in problem:
                 problem += f": {sent.exchange.first_line()}"
             if refusals.asks_for_login(sent.exchange) and not scenario.setup:
@@ -188,13 +188,14 @@ class MarkedWrites(Ledger):
         job = replace(self._job, target=self.target(), writes=writes, seen=seen)
         result = _run(read_back(job))
         self._job.session, self._job.number = result.session, job.number + 1
-        _require_no_rate_limit(result.problem)
+        require_no_rate_limit(result.problem)
         if result.is_final:
             raise CannotJudge(f"the reads were inconclusive: {result.problem}", hint=result.hint)
         return result
 
 
-def _require_no_rate_limit(problem: str) -> None:
+def require_no_rate_limit(problem: str) -> None:
+    """Raise CannotJudge if a text names a rate limit, which is no fault of the project."""
     if refusals.RATE_LIMIT in problem:
         hint = f"set `rate` in {FILE} to the requests per second that the application allows"
         raise CannotJudge(f"the requests were inconclusive: {problem}", hint=hint)

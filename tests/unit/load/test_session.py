@@ -172,6 +172,22 @@ async def test_a_capture_reaches_a_later_request(query, value):
     assert json.loads(received[1]) == {"key": value}
 
 
+async def test_a_redirect_to_each_new_record_confirms_it_and_the_form_again_does_not():
+    notes, names = {}, iter(["cat", "dog", "emu", ""])
+
+    def application(call):
+        if call.method == "GET":
+            return 200, notes
+        notes[name := next(names)] = call.body
+        return (302, "", f"Location: /{name}") if name else (200, "<form>")
+
+    async with serving(application) as target:
+        visitor = Visitor(target, write="POST / {{id}}", read="/")
+        await visitor.write()
+        await visitor.read()
+        assert await visitor.write(2) == ["answered 200 X, unlike a write that is stored"]
+
+
 async def test_a_setup_that_fails_is_named_without_its_secrets():
     async with serving(lambda call: (422, call.body)) as target:
         visitor = Visitor(target, **TOKEN_SCENARIO)
