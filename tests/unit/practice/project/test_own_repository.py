@@ -46,6 +46,13 @@ def write(directory: Path, files: dict[str, str]) -> None:
         (directory / name).write_text(text)
 
 
+def test_build_arguments_are_drafted_without_a_secret_from_elsewhere(repository: Path) -> None:
+    compose = 'services: {api: {build: {context: ., args: {SITE: shop, URL: "${URL}"}}}}'
+    write(repository, {"compose.yaml": compose, "Dockerfile": "FROM node", ".env": "URL=s3cr3t"})
+    builds = draft.observe(repository, pytest.fail)["builds"]
+    assert builds == {"my-shop": {"context": ".", "args": {"SITE": "shop"}}}
+
+
 def test_the_server_is_told_from_its_proxy_worker_and_migration(repository: Path) -> None:
     backend = "FROM node\nEXPOSE 3000/tcp\nHEALTHCHECK CMD curl -f http://localhost:3000/up"
     files = {
