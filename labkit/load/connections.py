@@ -58,7 +58,7 @@ class Connections:
         except (OSError, EOFError) as error:
             exchange.failure = error
         finally:
-            port = sock.getsockname()[1]
+            port = sock.getsockname()[1] if self._tracker else 0
             is_kept = self._keeps_open and exchange.is_reusable and len(self._idle) < _IDLE_MAX
             is_kept = is_kept and time.monotonic() < opened_at + _LIFETIME_S
             if not is_kept:

@@ -11,6 +11,7 @@ import re
 import secrets
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from itertools import count
 from typing import Any
 from urllib.parse import quote, urljoin, urlsplit
@@ -64,11 +65,6 @@ class Request:
         return any(ID in text for text in self.texts)
 
     @property
-    def needs_values(self) -> bool:
-        """Whether it has other placeholders than that of the ID."""
-        return any(text.count("{{") > text.count(ID) for text in self.texts)
-
-    @property
     def texts(self) -> list[str]:
         """The parts that can have placeholders."""
         return [self.path, self.body or "", *(value for _, value in self.headers)]
@@ -94,13 +90,18 @@ class Request:
 
     def conceal(self, text: str) -> str:
         """Mask the secrets, and the values of the headers, in a text that the server has sent."""
-        parts = [form(value) for value in self.secrets for form in (str, _in_url, _in_json)]
-        for name, value in self.headers:
-            if name.lower() not in PUBLIC_HEADERS:
-                parts += re.split(r"[\s;=:]+", value)
-        for part in parts:
-            text = text.replace(part, "***") if len(part) >= _SECRET_MIN else text
+        for secret in _secrets_of(self.headers, self.secrets):
+            text = text.replace(secret, "***")
         return text
+
+
+@lru_cache(maxsize=8)
+def _secrets_of(headers: tuple[tuple[str, str], ...], values: tuple[str, ...]) -> list[str]:
+    parts = [form(value) for value in values for form in (str, _in_url, _in_json)]
+    for name, value in headers:
+        if name.lower() not in PUBLIC_HEADERS:
+            parts += re.split(r"[\s;=:]+", value)
+    return [part for part in parts if len(part) >= _SECRET_MIN]
 
 
 def placeholders(texts: Iterable[str]) -> set[str]:

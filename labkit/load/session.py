@@ -21,7 +21,7 @@ from labkit.load import refusals
 from labkit.load.connections import Connections
 from labkit.load.cookies import Cookies, SetCookie, cookie_header, with_cookies_of
 from labkit.load.exchange import BadResponse, Exchange, Target
-from labkit.load.request import Request, fill, is_acknowledgement
+from labkit.load.request import Request, fill, is_acknowledgement, placeholders
 from labkit.load.scenario import ENVIRONMENT_PREFIX, Scenario, Step
 
 SETUP = "in the setup"
@@ -69,6 +69,7 @@ class Session:
         self.scenario, self.state = scenario, state or _new_state(scenario)
         self._read_names = scenario.read_names
         write = scenario.write
+        self._needs_values = bool(placeholders(write.request.texts) - {"id"})
         self._is_write = write.request.changes_data or scenario.read is not None
         self._body_max = _BODY_MAX if scenario.read or write.captures else _FIRST_LINE_MAX
         self._lock, self._next_login_at = asyncio.Lock(), 0.0
@@ -147,14 +148,16 @@ class Session:
                 return Sent(_named(exchange, f"before the write, {step.request}"), {})
             cookies = with_cookies_of(exchange, cookies)
         step = self.scenario.write
-        request = _prepared(step.request, values, values, cookies, target)
+        request = step.request
+        if cookies or self._needs_values:  # most runs have neither, and send at a high rate
+            request = _prepared(request, values, values, cookies, target)
         exchange = await connections.send(target, request, identifier, self._body_max)
         if exchange.failure:
             return Sent(exchange, {}, may_be_stored=exchange.is_connected)
         if reason := self._refusal(exchange):
             exchange.failure = BadResponse("status", reason)
             return Sent(exchange, {}, may_be_stored=exchange.status < 300)
-        if not self._read_names:
+        if self._read_names <= {"id"}:
             return Sent(exchange, {})
         _capture(exchange, step, values, identifier)
         needed = {name: values[name] for name in self._read_names & values.keys()}
@@ -216,8 +219,6 @@ def _prepared(
     target: Target,
 ) -> Request:
     """Return a request with its values and cookies. Only `{{id}}` is left."""
-    if not (cookies or request.needs_values):
-        return request
     request = replace(request.filled(values, in_headers), secrets=tuple(in_headers.values()))
     if cookies and (kept := cookie_header(cookies, target.name, request.path)):
         others = [header for header in request.headers if header[0].lower() != "cookie"]
