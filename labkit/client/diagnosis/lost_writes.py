@@ -46,12 +46,12 @@ def totals_of(writes: WriteTotals) -> str:
 def notes_on(writes: WriteSummary) -> list[str]:
     """Return what to do about unread writes, or what a pass has not tested."""
     notes = []
-    if writes["unread"] and writes["hint"]:
+    if writes["unread"] and writes.get("hint"):
         notes.append(f"Next, {writes['hint']}.")
-    if count := writes["new_logins"]:
+    if count := writes.get("new_logins"):
         times = "once" if count == 1 else f"{count} times"
         notes.append(f"After refused requests, the setup was repeated {times} to log in again.")
-    if writes["verdict"] == "passed":
+    if writes["verdict"] == "passed" and writes.get("not_tested"):
         notes.append(f"Not tested: {'; '.join(writes['not_tested'])}.")
     return notes
 
