@@ -71,4 +71,4 @@ def mark_answer(visit: Visit) -> Reply:
     page = f"answers/{following.key}" if following else visit.refreshed().next_page
     if "everywhere" not in visit.form:
         outcome = replace(outcome, changes=[])  # they would name the student
-    return visit.done(f"Gave answer {index + 1} {points} of {answer.points:g}", outcome, page)
+    return visit.done(f"Answer {index + 1} got {points} of {answer.points:g}", outcome, page)

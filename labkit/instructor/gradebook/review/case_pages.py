@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from labkit.base.errors import NotFound
 from labkit.grading.reports.result import slug
 from labkit.instructor.gradebook.marks.difference import Mark, mark_of
@@ -87,6 +89,9 @@ def act_on_student(visit: Visit) -> Reply:
     directory, row = visit.directory, _row(visit)
     name, key, here = visit.names[row.student], visit.typed("case"), student_path(row.student)
     queue = [case.student for case in visit.cases]  # as it is before the action
+    # The field shows the student's comment, so an empty one removes it.
+    typed = visit.typed("comment", row.comment)
+    comment = None if typed == row.comment else typed
     if (term := visit.typed("term")) in _TERMS:
 
         def change(*, preview: bool) -> Outcome:
@@ -104,12 +109,14 @@ def act_on_student(visit: Visit) -> Reply:
         visit.workspace.forget(visit.exercise, {int(number)})
         return visit.done("Took it back", outcome, f"{here}?show=history")
     else:
-        # The field shows the student's comment, so an empty one removes it.
-        comment, choice = visit.typed("comment", row.comment), visit.typed("choice")
-        changed = None if comment == row.comment else comment
+        choice = visit.typed("choice")
         points = "" if choice == "comment" else visit.typed("points")
-        outcome = cases.decide(directory, [key], choice, points=points, comment=changed)
+        outcome = cases.decide(directory, [key], choice, points=points, comment=comment)
         text = f"Saved the comment for {name}" if choice == "comment" else f"Decided {name}"
+    if comment is not None and "choice" not in visit.form:
+        key = cases.case_of(_row(visit.refreshed())).key
+        saved = cases.decide(directory, [key], "comment", comment=comment)
+        outcome = replace(outcome, undo=outcome.undo + saved.undo)
     return visit.done(text, outcome, _page_after(visit.refreshed(), row.student, queue))
 
 

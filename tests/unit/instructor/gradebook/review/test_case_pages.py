@@ -114,8 +114,12 @@ def test_another_upload_can_be_chosen(page, directory):
     save(directory, result(student="ada", score=4.0), work="first")
     instructor = page(result(student="ada", score=1.0)).student("ada")
     assert "1 Count upload 1 instead → 4" in options(instructor)
-    instructor.press("Count upload 1")
-    assert marks(directory) == {"ada": 4}
+    instructor.press("Count upload 1", comment="The first one counts.")
+    [row] = directory.grades()
+    assert (row.final_score, row.comment) == (4, "The first one counts.")
+    instructor.press("Undo")
+    [row] = directory.grades()
+    assert (row.final_score, row.comment) == (1, "")
 
 
 def test_a_case_shows_the_failed_checks_beside_the_code(page):
@@ -150,7 +154,7 @@ def test_a_comment_on_an_answer_is_reused_with_its_points(page, directory):
     rows = [result(student=s, written=[WrittenAnswer("why", "Why?", 2, s * 3)]) for s in "ab"]
     instructor = page(*rows).follow("Mark the written answers")
     instructor.press("Save", points="0,5", comment="Which port?")
-    assert instructor.notice == "Gave answer 1 0,5 of 2."  # without a name
+    assert instructor.notice == "Answer 1 got 0,5 of 2."  # without a name
     instructor.press("Which port?", comment="Nearly.")
     given = sorted((row.written[0].score, row.written[0].comment) for row in directory.grades())
     assert given == [(0.5, "Which port?"), (0.5, "Which port? Nearly.")]
