@@ -20,7 +20,7 @@ from labkit.client.selection import Selection
 from labkit.instructor.gradebook.progress_line import parse_count
 from labkit.instructor.gradebook.review.inbox import Batch, Inbox, Order
 
-_WORKER = (sys.executable, "-P", "-m", "labkit.instructor.gradebook.review.worker")
+_WORKER = (sys.executable, "-P", "-m", "labkit.instructor.gradebook.grade_worker")
 _LOOK_AGAIN_S = 1.0
 _MAX_LOG_LINES = 12
 

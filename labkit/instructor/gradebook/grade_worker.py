@@ -1,4 +1,4 @@
-"""`labkit grade` as the page's child. It stops when its stdin is closed, as the page's end does."""
+"""`labkit grade` as the review page's child. It stops at the end of stdin, so with the page."""
 
 from __future__ import annotations
 
