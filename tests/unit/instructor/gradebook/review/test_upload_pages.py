@@ -11,6 +11,7 @@ from labkit.base.polling import wait_until
 from labkit.instructor.gradebook.last_options import load_options
 from labkit.instructor.gradebook.review import inbox, runs
 from labkit.instructor.gradebook.review.recognition import recognize_exercise
+from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.course_directory import builtin_course
 from tests.lab.grading import tiny
 from tests.unit.instructor.gradebook.pages.pages import table, text
@@ -64,7 +65,7 @@ def wait_for(instructor, words):
 
 def test_the_exercise_is_that_of_most_notebooks_whatever_their_names(tmp_path):
     folders = [builtin_course() / "exercises" / n for n in ("02-running-containers", "07-volumes")]
-    running, volumes = ((folder / f"{folder.name}.ipynb").read_text() for folder in folders)
+    running, volumes = (json.dumps(Exercise.load(each).notebook.document) for each in folders)
 
     def recognized(*notebooks):
         (tmp_path / "all.zip").write_bytes(download(*notebooks)[1])
