@@ -92,12 +92,10 @@ def _step(person: Person, timeline: Timeline) -> int:
     time = parse_time(person.time) or person.time
     if not time or [time] == timeline.times[-1:]:
         return 0
-    if timeline.times and timeline.current and timeline.current.has_work is False:
-        return 0  # a removal has no time
+    if not timeline.times or (timeline.current and timeline.current.has_work is False):
+        return 0  # "No submission" may be from before this one, or from after its removal
     if time in timeline.times:
         return -1
-    if not timeline.times:
-        return int(timeline.current is not None and timeline.current.has_work is False)
     if parse_time(person.time) and timeline.is_dated:
         return 1 if time > timeline.times[-1] else -1
     return 0

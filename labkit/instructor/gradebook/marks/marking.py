@@ -221,7 +221,8 @@ def _replayed_grade(
     elif counted.late.days != work.newest.late.days:
         notes.append("your earlier upload counts, because the later one would not get more")
     status = FAILED if (result.status, result.score) == ("partial", 0) else result.status
-    fields = dict(vars(result), student=student.label, attempt=counted.upload.attempt)
+    fields = dict(vars(result))
+    fields.update(student=student.label, attempt=counted.upload.attempt)
     fields.update(status=status, notes=notes, review=review)
     return Grade(
         **fields,

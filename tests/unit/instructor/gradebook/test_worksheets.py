@@ -106,6 +106,13 @@ def test_a_removed_submission_is_undecided_until_the_instructor_decides(classroo
     assert fill(classroom, "sheet.csv")[0] == "3.00"
 
 
+def test_an_older_download_does_not_bring_a_removed_submission_back(classroom):
+    download(classroom, ADA, THREE, "--roster", sheet(TUESDAY, modified=2e9))
+    older = sheet(TUESDAY, FRIDAY, modified=1e9)
+    download(classroom, "Bo_2_assignsubmission_file/", FOUR, "--roster", older)
+    assert (classroom.scores, kinds()) == ({"Ada_1": "3", "Bo_2": ""}, [ReasonKind.REMOVED])
+
+
 def test_a_worksheet_from_before_anybody_handed_in_is_only_a_roster(classroom):
     download(classroom, ADA, THREE, "--roster", sheet(NOTHING))
     assert (classroom.scores["Ada_1"], kinds()) == ("3", [])
