@@ -287,6 +287,15 @@ def test_a_base_that_nothing_proves_is_not_guessed(way_on, capsys):
     assert len(copy.conflicts()) == (way_on != "--keep")
 
 
+def test_a_lost_base_is_not_taken_for_an_earlier_release(capsys):
+    course("edit chapter 07")
+    shutil.rmtree(BASE)
+    assert course("merge") == 1
+    assert "matches no single release" in capsys.readouterr().out
+    assert course("merge --keep 07") == 0
+    assert course("check") == 0
+
+
 def test_an_own_lesson_with_the_name_of_labkits_is_no_copy(capsys):
     change("course.toml", "labkit:07-volumes", "labkit:00-why-containers")
     change("course.toml", "07 = []", "")

@@ -41,7 +41,11 @@ class FileVersion:
         """The notebook in today's format, so that an upgrade is no change. Raises LabkitError."""
         upgrade = upgrade_chapter if self.name.startswith("notebooks/") else upgrade_exercise
         try:
-            return upgrade(parse_document(self.content))
+            document = parse_document(self.content)
+            for number, cell in enumerate(document["cells"], 1):
+                if not _has_valid_metadata(cell):
+                    raise InvalidParameter(f"the metadata of cell {number} is damaged")
+            return upgrade(document)
         except InvalidParameter as error:
             raise InvalidParameter(f"cannot read {self.name}: {error.message}") from None
 
@@ -56,6 +60,14 @@ class FileVersion:
             cells = [(cell_text(cell), cell_settings(cell)) for cell in self.document["cells"]]
             return cells, notebook_settings(self.document)
         return self.content if self.text is None else self.text
+
+
+def _has_valid_metadata(cell: Cell) -> bool:
+    metadata = cell.get("metadata", {})
+    if not isinstance(metadata, dict) or not isinstance(metadata.get("nbgrader", {}), dict):
+        return False
+    tags = metadata.get("tags", [])
+    return isinstance(tags, list) and all(isinstance(tag, str) for tag in tags)
 
 
 def cell_text(cell: Cell) -> str:

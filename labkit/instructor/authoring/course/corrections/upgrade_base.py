@@ -99,6 +99,8 @@ def find_base(copy: LessonCopy) -> str:
     possible = _not_ruled_out(versions, yours, _pieces)
     # Those may differ only in a cell or a file that was edited, which has unedited lines too.
     possible = _not_ruled_out(possible, yours, _lines) or possible
+    if not copy.yours(copy.checks_name):  # those releases copied it, so a later one's base is lost
+        possible = {}
     meanings = [_meaning(files) for files in possible.values()]
     if not meanings or any(meaning != meanings[0] for meaning in meanings):
         copy.unknown_base_record.parent.mkdir(parents=True, exist_ok=True)
