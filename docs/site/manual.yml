@@ -20,6 +20,7 @@
     - docs/exams.md
     - docs/accessibility.md
 - Authors:
+    - docs/first-lesson.md
     - docs/chapters.md
     - docs/writing-exercises.md
     - docs/incidents.md

@@ -81,7 +81,7 @@ ALLOWED = {
         manifest.write_manifest learner_copy.copy_course
         upgrade_hint_counts.upgrade_hint_counts
         git_commands.merge_lines transaction.apply_changes transaction._write
-        lesson_copy.create lesson_copy.record_base upgrade_base.find_base
+        lesson_copy.create lesson_copy.record_base upgrade_base.find_base upgrade.upgrade_lessons
     """,
     "it reads the file, and keeps what the user put there": """
         adoption.adopt edition_archive.pack editions.label_handouts new_edition.begin_edition

@@ -13,13 +13,14 @@ from pathlib import Path
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.files.text_files import read_text
 from labkit.base.files.trees import walk_tree
+from labkit.records.course.exercise_source import BEFORE_CONVERSION
 from labkit.records.course.markup import source_of
 from labkit.records.course.notebook_file import read_document
 
 YOURS, LABKIT = "yours", "labkit"
 CONFLICT_SUFFIX = ".labkit-conflict"
 """Added to the name of labkit's version of a file that cannot be merged by line."""
-_NO_PART = ("__pycache__", ".ipynb_checkpoints", ".git", ".before-conversion")
+_NO_PART = ("__pycache__", ".ipynb_checkpoints", ".git", BEFORE_CONVERSION)
 _BEGIN, _END = f"<<<<<<< {YOURS}", f">>>>>>> {LABKIT}"
 _MARK = re.compile(rf"^[ \t]*(?:{_BEGIN}|{_END})\s*$", re.MULTILINE)
 _RESOLVE = (

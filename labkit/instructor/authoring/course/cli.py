@@ -225,11 +225,12 @@ def _report(call: Call, result: CopyResult) -> int:
     return 1 if result.unreadable else 0
 
 
-def _own_course(call: Call) -> Course:
+def _own_course(call: Call, *, upgrade: bool = True) -> Course:
     for directory in (Path.cwd(), *Path.cwd().parents):
         if (directory / COURSE_FILE).is_file():
             protect_originals(directory)
-            upgrade_lessons(directory, partial(_say, call))
+            if upgrade:
+                upgrade_lessons(directory, partial(_say, call))
             return load_course(directory)
     raise CommandError(
         f"there is no {COURSE_FILE} in this directory or above it",
@@ -414,7 +415,8 @@ def check(call: Call) -> int:
 
 def publish(call: Call) -> None:
     """Run `labkit course publish`."""
-    whole, out, dry_run = _own_course(call), Path(call.args[0]), call.flags["dry-run"]
+    out, dry_run = Path(call.args[0]), call.flags["dry-run"]
+    whole = _own_course(call, upgrade=not dry_run)
     # A correction must not take back a week that was released early.
     course = _released(call, whole, max([course_time(whole), *release_times(out)]))
     last = LastPublication(whole, course, out)

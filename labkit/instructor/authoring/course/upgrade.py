@@ -5,6 +5,7 @@ Each step recognizes what it has done, so all of them run before every command o
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -17,12 +18,15 @@ from labkit.instructor.authoring.course.corrections.transaction import (
     is_interrupted,
 )
 from labkit.instructor.authoring.course.corrections.upgrade_base import find_base
+from labkit.instructor.authoring.exercise.upgrade import upgrade_exercise_directory
 from labkit.lessons.copy.cell_merge import digest
 from labkit.lessons.copy.learner_copy import copy_file
 from labkit.records.course.course_config import available
 from labkit.records.course.course_copy import STATE
 from labkit.records.course.course_directory import COURSE_FILE
+from labkit.records.course.exercise_source import BEFORE_CONVERSION
 from labkit.records.course.notebook_file import parse_document, serialize
+from labkit.records.course.recorded_base import BASE
 from labkit.records.course.upgrade_marks import upgrade_chapter
 
 _BACKUPS = f"{STATE}/before-upgrade"
@@ -54,6 +58,14 @@ def upgrade_lessons(root: Path, say: Callable[[str], object]) -> None:
         with suppress(InvalidParameter):
             if notice := _add_marks(root, path):
                 say(notice)
+    for folder in available(root, "exercises").values():
+        with suppress(InvalidParameter):  # the check shows the texts that disagree
+            for notice in upgrade_exercise_directory(folder):
+                say(notice)
+    # Otherwise the conversion would look like an edit, and like a correction.
+    for folder in available(root / BASE, "exercises").values():
+        if upgrade_exercise_directory(folder, "students"):
+            shutil.rmtree(folder / BEFORE_CONVERSION)
 
 
 def _add_marks(root: Path, path: Path) -> str:

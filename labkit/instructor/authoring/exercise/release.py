@@ -32,6 +32,7 @@ from labkit.records.course.exercise_settings import read_exercise_settings
 from labkit.records.course.given_files import is_leftover, listed_entries, unlisted
 from labkit.records.course.incident_files import INCIDENTS_FILE, read_variant_lists
 from labkit.records.course.links import links_in, links_of_text
+from labkit.records.course.merge_conflicts import refuse_conflicts
 from labkit.records.course.notebook_file import (
     Cell,
     clear_outputs,
@@ -141,6 +142,7 @@ def _refuse_unfit(exercise: Exercise, target: Path, *, has_seeds: bool) -> None:
         raise Conflict(f"{prefix}: {target} exists", hint="remove it, or give another --out")
     if target.resolve().is_relative_to(exercise.folder):
         raise InvalidParameter(f"{prefix} into its own directory", hint="give another --out")
+    refuse_conflicts(exercise.folder)
     check_private_marks(read_document(exercise.notebook_path), exercise.notebook_path.name)
     if exercise.solution_path.is_file():
         _refuse_answers(exercise, prefix)

@@ -30,6 +30,7 @@ from labkit.lessons.checks.fingerprint import PLANTED
 from labkit.lessons.checks.report import format_points
 from labkit.practice.drills.incident_trial import PROBLEM, prove
 from labkit.practice.drills.variants import Offer
+from labkit.records.course.merge_conflicts import refuse_conflicts
 from labkit.records.course.notebook_file import Notebook
 from labkit.records.course.seed_cell import DRAWN_SEEDS
 
@@ -67,6 +68,7 @@ def validate_exercise(grader: Grader, say: Callable[[str], None]) -> Iterator[Fi
 
 def _findings(grader: Grader, say: Callable[[str], None]) -> Iterator[Finding]:
     exercise = grader.exercise
+    refuse_conflicts(exercise.folder)
     try:
         solution = exercise.solution()
     except InvalidParameter as error:

@@ -15,6 +15,8 @@ from labkit.client.selection import Selection
 from labkit.instructor.authoring.course.cli import main
 from labkit.instructor.authoring.course.corrections.lesson_copy import LessonCopy
 from labkit.instructor.authoring.course.corrections.upgrade_base import _releases
+from labkit.instructor.authoring.exercise.release import release_exercise
+from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.course_directory import builtin_course
 from labkit.records.course.editions import Editions, edition_folder
 from labkit.records.course.markup import source_of
@@ -153,9 +155,11 @@ def test_a_conflict_keeps_both_texts_and_blocks_publishing(capsys):
     before = lesson_files()
     assert course("merge") == 1
     assert lesson_files() == before
+    shutil.copy(builtin_course() / EXERCISE / "exercise.toml", EXERCISE)
+    with pytest.raises(Conflict, match="07-volumes has an unresolved conflict"):
+        release_exercise(Exercise.load(Path(EXERCISE)), Path("../release"))
 
-    for name in (CHAPTER, f"{EXERCISE}/exercise.toml"):
-        shutil.copy(builtin_course() / name, name)
+    shutil.copy(builtin_course() / CHAPTER, CHAPTER)
     Path(f"{SCRIPT}.labkit-conflict").rename(SCRIPT)
     assert course("check") == 0
 

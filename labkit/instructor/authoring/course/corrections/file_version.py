@@ -10,12 +10,13 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.files.text_files import decode_exactly
+from labkit.records.course.exercise_source import CONVERSION_KEY
 from labkit.records.course.markup import source_of
 from labkit.records.course.notebook_file import parse_document
 from labkit.records.course.upgrade_marks import upgrade_chapter, upgrade_exercise
 
 Cell = Mapping[str, Any]
-_OWN_METADATA = ("kernelspec", "language_info", "labkit_conversion")
+_OWN_METADATA = ("kernelspec", "language_info", CONVERSION_KEY)
 """Each editor describes its own kernel, and a conversion the exercise that it was given."""
 
 

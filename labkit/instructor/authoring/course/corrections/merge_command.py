@@ -14,6 +14,7 @@ from labkit.instructor.authoring.course.corrections.transaction import BACKUPS, 
 from labkit.instructor.authoring.course.corrections.upgrade_base import record_release
 from labkit.instructor.authoring.exercise.editions import label_handouts
 from labkit.instructor.authoring.exercise.new_edition import keep_edition
+from labkit.instructor.authoring.exercise.upgrade import upgrade_exercise_directory
 from labkit.lessons.checks.exercise import Exercise
 from labkit.records.course.course_config import BUILTIN
 from labkit.records.course.course_directory import COURSE_FILE
@@ -124,6 +125,8 @@ def _merge(copy: LessonCopy, say: _Say) -> bool:
     with locked(copy.root / COURSE_FILE):
         if not copy.corrected_files():
             return False
+        if not copy.is_chapter:
+            upgrade_exercise_directory(copy.root / copy.name)  # raises if its notebooks disagree
         changes = copy.merged()
         notices = [] if copy.is_chapter else list(_keep_replaced_tasks(copy))
         apply_changes(copy.root, changes)

@@ -110,9 +110,8 @@ def merge_notebook(
     conflicts: list[str] = []
     if own_order != base_order and new_order not in (base_order, own_order):
         conflicts.append(_order_conflict(own_order, new_order, own))
-    metadata = _merge_value(
-        "the notebook's metadata", *map(notebook_settings, (base, yours, corrected)), conflicts
-    )
+    settings = [notebook_settings(document) for document in (base, yours, corrected)]
+    metadata = _merge_value("notebook.metadata", settings, conflicts)
     for key in yours.get("metadata", {}).keys() - notebook_settings(yours).keys():
         metadata[key] = yours["metadata"][key]
     if conflicts:
@@ -184,7 +183,7 @@ def _merge_cell(base: Cell | None, yours: Cell | None, corrected: Cell | None) -
     versions = (base or {}, yours, corrected)
     conflicts: list[str] = []
     settings = [{**cell_settings(cell), "id": None} for cell in versions]
-    cell = _merge_value("cell", *settings, conflicts)
+    cell = _merge_value("cell", settings, conflicts)
     # Students' progress is stored under the ID that the instructor has published.
     cell["id"] = _id(corrected) if _id(yours) in ("", _id(base or {})) else _id(yours)
     cell["source"] = "\n".join([merge_text(*map(cell_text, versions)), *conflicts])
@@ -200,18 +199,18 @@ def _text_and_tags(cell: Cell) -> tuple[str, set[str]]:
     return cell_text(cell), set(cell.get("metadata", {}).get("tags", ()))
 
 
-def _merge_value(path: str, base: Any, yours: Any, corrected: Any, conflicts: list[str]) -> Any:
+def _merge_value(path: str, versions: Sequence[Any], conflicts: list[str]) -> Any:
     """Merge JSON values. Of two that disagree, return yours, and add both to `conflicts`."""
+    base, yours, corrected = versions
     if corrected in (base, yours):
         return yours
     if yours == base:
         return corrected
-    versions = (base, yours, corrected)
     if all(isinstance(value, dict | None) for value in versions):
         tables, merged = [value or {} for value in versions], {}
         for key in {**tables[1], **tables[2]}:
-            old, own, new = (table.get(key) for table in tables)
-            if (value := _merge_value(f"{path}.{key}", old, own, new, conflicts)) is not None:
+            value = _merge_value(f"{path}.{key}", [table.get(key) for table in tables], conflicts)
+            if value is not None:
                 merged[key] = value
         return merged
     if path.endswith(".tags"):
