@@ -142,11 +142,10 @@ def tutorial_page() -> str:
 
 
 def with_hours(page: str) -> str:
-    """Return a page with the current rows in its table of routes and in its term plans."""
+    """Return a page with the current rows in its table of routes and in its term plan."""
     tables = {
         "route | hours": _route_rows(),
-        "week | full route": _week_rows("full"),
-        "week | short route": _week_rows("short"),
+        "week | full route": _week_rows(),
     }
     for header, rows in tables.items():
         if table := re.search(rf"(?m)^\| {re.escape(header)} .*\n.*\n((?:\|.*\n)*)", page):
@@ -167,19 +166,15 @@ def _route_rows() -> Iterator[str]:
         yield f"| {route.title} | {hours:g} | {route.about} |\n"
 
 
-def _week_rows(route: str) -> Iterator[str]:
-    from labkit.instructor.authoring.course.term_plan import (
-        SHORT_TERM_PLAN,
-        TERM_PLAN,
-        week_minutes,
-    )
+def _week_rows() -> Iterator[str]:
+    from labkit.instructor.authoring.course.term_plan import TERM_PLAN, week_minutes
     from labkit.lessons.copy.start_page import rounded_hours
     from labkit.lessons.outline.navigation import Navigation
     from labkit.records.course.course_config import load_course
     from labkit.records.course.course_directory import builtin_course
 
-    navigation = Navigation(load_course(builtin_course()), route)
-    for number, week in enumerate(SHORT_TERM_PLAN if route == "short" else TERM_PLAN, 1):
+    navigation = Navigation(load_course(builtin_course()), "full")
+    for number, week in enumerate(TERM_PLAN, 1):
         hours = rounded_hours(week_minutes(navigation, week))
         milestones = [str(step.number) for step in week.milestones(navigation)]
         lessons = " | ".join(map(", ".join, (week.chapters, week.exercises, milestones)))
