@@ -80,6 +80,7 @@ class ExerciseSetup(Stage):
         self._given_ids: dict[str, str] = {}
         """The grade ID of each given cell, by its cell ID and by its text."""
         self._answer_ids: set[str] = set()
+        self._is_source = False
         self._has_images = False
         self._has_drawn_seed = False
         self.missing_images: list[str] = []
@@ -99,6 +100,8 @@ class ExerciseSetup(Stage):
         self.recorder = exercise_recorder.ExerciseRecorder(
             self._shell, folder.name, lab=self._entry.selection.paths
         )
+        path = self.recorder.path  # only a guess under papermill, which does not name its notebook
+        self._is_source = SOLUTION_FILE in (path.name, exercise_file(path.parent).name)
         folder = self.recorder.edition(folder)
         self._number = folder.name.partition("-")[0]
         try:
@@ -260,8 +263,7 @@ class ExerciseSetup(Stage):
     def transform(self, lines: list[str]) -> list[str]:
         """Remove a source's marks, which would hide a cell magic, or be written into its file."""
         text = "".join(lines)
-        is_source = self.recorder is not None and self.recorder.path.name == SOLUTION_FILE
-        if is_source or _MARKS_ABOVE_MAGIC.match(text):  # papermill does not name its notebook
+        if self._is_source or _MARKS_ABOVE_MAGIC.match(text):  # the grader reads no directory
             return without_marks(text).splitlines(keepends=True)
         return lines
 

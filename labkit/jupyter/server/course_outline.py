@@ -38,6 +38,7 @@ from labkit.records.course.course_copy import STATE
 from labkit.records.course.course_directory import COURSE_FILE, builtin_course, course_of, is_course
 from labkit.records.course.course_panel import DRILL_NOTEBOOK
 from labkit.records.course.exercise_mark import is_exercise_notebook
+from labkit.records.course.exercise_source import exercise_file
 from labkit.records.course.schedule import course_time, week_dates
 
 _PROTOCOL = 2  # as in course.js
@@ -159,7 +160,11 @@ def _chapter(folder: Path, contents: list[ContentsLine], route: Route) -> JsonDi
 def _exercise(folder: Path, directory: Path) -> JsonDict:
     name = directory.name
     path = f"exercises/{name}/{name}.ipynb"
-    others = [] if is_course(folder) else _other_notebooks(folder, path)
+    others = []
+    if is_course(folder):  # its author opens the source
+        path = f"exercises/{name}/{exercise_file(directory).name}"
+    else:
+        others = _other_notebooks(folder, path)
     if others and not (folder / path).exists():
         path = others[0]
     return {

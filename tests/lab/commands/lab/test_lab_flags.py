@@ -78,6 +78,7 @@ LINES = {
     "exercise new --borrow volumes borrowed": 0,
     "exercise variants --start absent own": 1,
     "exercise edition --add absent --retire absent own 2027": None,
+    "exercise convert --text students own": 0,
     "exercise release --out release --roster absent absent": None,
     "gradebook mark --clear --comment text absent ann": None,
     "gradebook fill --column 1 --output filled.csv --zero-missing absent absent": None,

@@ -8,7 +8,9 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import InvalidParameter, SystemFailure
+from labkit.client.selection import Selection
 from labkit.instructor.authoring.exercise import upgrade
+from labkit.instructor.authoring.exercise.cli import main
 from labkit.instructor.authoring.exercise.conversion import one_source
 from labkit.instructor.authoring.exercise.planted import read_planted, with_cells
 from labkit.instructor.authoring.exercise.release import release_exercise
@@ -142,6 +144,25 @@ def test_texts_that_disagree_are_shown_and_only_the_author_chooses(folder, tmp_p
     upgrade_exercise_directory(folder, "students")
     assert "porter" in Exercise.load(folder).notebook.cells[2].source
     assert Exercise.load(folder).digest == digest
+
+
+def test_the_convert_command_takes_the_chosen_text_and_leaves_a_release_alone(folder, monkeypatch):
+    def convert(*args):
+        main(["convert", *map(str, args)], Selection.from_environment())
+
+    monkeypatch.chdir(folder.parent)
+    handout = folder / "till.ipynb"
+    release = release_exercise(Exercise.load(folder), Path("release"))
+    handout.write_text(handout.read_text().replace("worker", "porter"))
+    for args, message in (
+        ([folder], "disagree"),
+        (["--text", "both", folder], "cannot be 'both'"),
+        ([release], "it is a release"),
+    ):
+        with pytest.raises(InvalidParameter, match=message):
+            convert(*args)
+    convert("--text", "solution", folder)
+    assert "worker" in Exercise.load(folder).notebook.cells[2].source
 
 
 def test_choosing_other_given_code_makes_the_marks_outdated(folder):
