@@ -25,7 +25,9 @@ def test_the_picture_comes_first_fits_and_marks_the_job_and_the_rollout(lab, not
         "%kubectl rollout status deployment/web",
     ]
     load = "%lab load web -X PUT --path '/memos/{{id}}' --read '/memos/{{id}}' -- sh release.sh"
-    page = notebook("load.ipynb", ["%load_ext labkit", "\n".join(setup), load])
+    page = notebook("load.ipynb", [load])
+    page.execute("%load_ext labkit")
+    page.execute("\n".join(setup))
     page.page.set_viewport_size({"width": 1366, "height": 700})
     page.run_all(timeout_s=400)
     page.page.evaluate(
@@ -35,13 +37,15 @@ def test_the_picture_comes_first_fits_and_marks_the_job_and_the_rollout(lab, not
           shell.add(terminal, 'main', {mode: 'split-right', ref: id});
         }"""
     )
-    cell = page.page.locator(".jp-Notebook .jp-Cell").nth(2)
-    outputs = cell.locator(".jp-OutputArea-output")
-    picture = outputs.first.locator("img")
-    picture.evaluate("node => node.scrollIntoView({block: 'start'})")
     page.page.wait_for_timeout(2000)
     ARTIFACTS.mkdir(exist_ok=True)
     page.page.screenshot(path=ARTIFACTS / "load-beside-terminal.png")
+    cell = page.page.locator(".jp-Notebook .jp-Cell").first
+    print(cell.inner_text())
+    outputs = cell.locator(".jp-OutputArea-output:visible")
+    picture = outputs.first.locator("img")
+    picture.evaluate("node => node.scrollIntoView({block: 'start'})", timeout=5000)
+    page.page.screenshot(path=ARTIFACTS / "load-picture.png")
     assert cell.locator("img").count() == 1
     assert outputs.first.evaluate("node => node.scrollWidth <= node.clientWidth")
     assert picture.evaluate("node => node.clientWidth / node.naturalWidth") > 0.9
@@ -49,4 +53,3 @@ def test_the_picture_comes_first_fits_and_marks_the_job_and_the_rollout(lab, not
     for text in (">Job migrate<", ">rollout of web<", " requests failed."):
         assert text in drawn
     assert ">None of" not in drawn
-    print(cell.inner_text())
