@@ -181,8 +181,11 @@ class Load:
                 self._await_settled_workloads()
             case {"event": "read"} if self._writes:
                 self._await_settled_workloads()
-                is_replaced = bool(body.get("after_replacement"))
-                self._writes.start_read_back(actions, after_replacement=is_replaced)
+                self._writes.start_read_back(
+                    actions,
+                    after_replacement=bool(body.get("after_replacement")),
+                    may_sample=bool(body.get("may_sample")),
+                )
             case {"event": "phase", "name": str(name)}:
                 if self._writes:
                     self._writes.begin_phase(name)

@@ -17,7 +17,7 @@ from labkit.load.sender import BUCKET_S
 from labkit.load.traffic import Traffic
 from labkit.load.verdict import ClientActions
 from labkit.load.write_report import WriteReport
-from labkit.load.writes import ReadBack, State, Write, WriteRecord
+from labkit.load.writes import ReadBack, State, Write, WriteRecord, skippable
 
 
 class WriteChecker:
@@ -42,10 +42,17 @@ class WriteChecker:
     def is_reading(self) -> bool:
         return self._reading is not None and not self._reading.done()
 
-    def start_read_back(self, actions: ClientActions, *, after_replacement: bool = False) -> None:
-        """Start a read-back, unless one is running. The traffic stays paused after it."""
+    def start_read_back(
+        self, actions: ClientActions, *, after_replacement: bool = False, may_sample: bool = False
+    ) -> None:
+        """Start a read-back, unless one is running. The traffic stays paused after it.
+
+        With `may_sample`, a sample stands for the writes that were found before, if it is whole.
+        """
         if not self.is_reading:
-            reading = self._read_back(actions, after_replacement=after_replacement)
+            reading = self._read_back(
+                actions, after_replacement=after_replacement, may_sample=may_sample
+            )
             self._reading = asyncio.create_task(reading, name="load-read-back")
 
     async def read_last(self, actions: ClientActions) -> None:
@@ -63,7 +70,9 @@ class WriteChecker:
         if self._reading:
             self._reading.cancel()
 
-    async def _read_back(self, actions: ClientActions, *, after_replacement: bool) -> None:
+    async def _read_back(
+        self, actions: ClientActions, *, after_replacement: bool, may_sample: bool
+    ) -> None:
         """Pause the requests, so that a queue can empty, and then read every write so far."""
         await self._traffic.pause()
         disturbance = len(actions.results) - 1 if actions.results else None
@@ -73,7 +82,12 @@ class WriteChecker:
             hint = "send one with curl, and look at its response"
             self._unreadable = Obstacle(reason="no write was acknowledged", hint=hint)
             return
-        result, phase = await self._run_reader(writes), record.phase_at(started_at)
+        skipped = skippable(self._report.present if may_sample else ())
+        result = await self._run_reader([write for write in writes if write.id not in skipped])
+        is_decided = result.is_controlled or result.is_final
+        if skipped and is_decided and not result.absent.keys().isdisjoint(self._report.present):
+            result, skipped = await self._run_reader(writes), frozenset()
+        phase = record.phase_at(started_at)
         own = [write for write in writes if record.phase_at(write.sent_at) == phase]
         if not any(write.id in result.absent for write in own):
             result.absent |= dict.fromkeys(result.rejected, State.INCOMPATIBLE)
@@ -92,6 +106,7 @@ class WriteChecker:
                 is_after_replacement=after_replacement,
                 phase=phase,
                 unmet=result.unmet,
+                skipped=skipped,
             )
         )
         self._report = await asyncio.to_thread(WriteReport, self._record, record)

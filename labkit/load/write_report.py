@@ -91,6 +91,7 @@ class WriteReport:
         self._counts = Counter(outcome.state for outcome in self._outcomes)
         waited_for = (State.LOST, State.UNFINISHED, State.INCOMPATIBLE)
         self.given_up = [item.write.id for item in self._outcomes if item.state in waited_for]
+        self.present = [item.write.id for item in self._outcomes if item.state is State.PRESENT]
         self.seen = [item.write.id for item in self._outcomes if item.seen_at]
         self._causes = _entries(record, self._outcomes, causes)
         self.by_disturbance: dict[int, ReadBackResult] = {}

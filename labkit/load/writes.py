@@ -12,7 +12,7 @@ unknown        its answer was lost or was a server error, so the application pro
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import NamedTuple
@@ -23,6 +23,7 @@ from labkit.load.scenario import Scenario
 FOUND, MISSED, FAILED = "F", "M", "E"
 """The results of single reads. A string of them is the history of one write in one read-back."""
 MISSES_MIN = 3
+_SAMPLE_SIZE = 30
 _MISSING_STATUSES = (204, 404, 410)
 _WRONGLY_LOST = 1e-6
 """How probable it may be that every read goes to a replica other than the one with the write."""
@@ -104,6 +105,8 @@ class ReadBack(NamedTuple):
     phase: str = ""
     unmet: str = ""
     """What the read of an unfinished write has shown."""
+    skipped: frozenset[str] = frozenset()
+    """The IDs that it has not read again, because a sample of them was still there."""
 
 
 @dataclass
@@ -183,13 +186,23 @@ def state_of(reads: str, misses: int) -> State:
     return State.LOST if reads.count(MISSED) >= misses else State.UNREAD
 
 
+def skippable(present: Sequence[str]) -> frozenset[str]:
+    """Return those of the writes that were found, oldest first, for which a sample can stand.
+
+    A store loses everything, its newest writes, or the share of one replica. The newest writes and
+    an even sample of the rest show each of these. Any other loss shows in the last read-back.
+    """
+    older = present[:-_SAMPLE_SIZE]
+    return frozenset(older) - frozenset(older[:: max(len(older) // _SAMPLE_SIZE, 1)])
+
+
 def outcomes(record: WriteRecord) -> list[Outcome]:
     """Return the outcome of each acknowledged write. One that turns up again was never lost."""
     result = []
     for index, write in enumerate(record.acknowledged):
         outcome = Outcome(write, State.UNREAD, phase=record.phase_at(write.sent_at))
         for read_back in record.read_backs:
-            if index < read_back.checked:
+            if index < read_back.checked and write.id not in read_back.skipped:
                 outcome = _updated(outcome, read_back)
         result.append(outcome)
     return result

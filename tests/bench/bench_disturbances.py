@@ -3,8 +3,9 @@
 Both run at once in labs of their own, so that they meet the same load, and only with the
 disturbances that 0.11.0 has. The argument is the Python of an installed 0.11.0, if there is one.
 
-The floor is what `load` cannot shorten: the time from each change until the cluster's last reaction
-to it or to its undoing. Most of that is the wait before Kubernetes gives up on a node.
+The floor is less than what `load` cannot shorten: it is the time from each change until the last
+change of readiness or the end of the last rollout, undoing included. It leaves out Pods that are
+still stopping. Half of it is the wait before Kubernetes gives up on a node.
 """
 
 import json

@@ -110,12 +110,14 @@ class RunningLoad:
                 hint=untested["hint"],
             )
 
-    def read_back(self, *, after_replacement: bool = False) -> WriteSummary:
+    def read_back(
+        self, *, after_replacement: bool = False, may_sample: bool = False
+    ) -> WriteSummary:
         """Pause the requests until `resume`, and return the run's `writes` once all were read.
 
         Raises Conflict if not even one write can be read in the first read-back.
         """
-        self.mark("read", after_replacement=after_replacement)
+        self.mark("read", after_replacement=after_replacement, may_sample=may_sample)
         has_reported = False
         while (progress := self.progress())["is_reading"]:
             if progress["waiting_for"] and not has_reported:

@@ -1,10 +1,13 @@
 """Records of outages, hangs and releases: what each has shown, and nothing else."""
 
+from itertools import pairwise
+
 import pytest
 
 from labkit.load.activities import note_jobs, rollouts_of
 from labkit.load.record import LoadRecord, Loss, Replica, Step
 from labkit.load.verdict import LoadDisturbance, judge
+from labkit.load.writes import ReadBack, Write, WriteRecord, outcomes, skippable
 from tests.unit.load.records import CRASHED, NEW, A, B, record_of, refused, stopping
 
 DB = Replica("db-0", "node-1", "10.0.0.9", "db", is_ready=True)
@@ -185,3 +188,19 @@ def test_a_job_is_seen_from_its_start_to_its_end_or_deletion():
     for at, jobs in enumerate(polls):
         note_jobs(activities, jobs, at)
     assert periods(activities) == [(1, 2, True), (2, 3, False)]
+
+
+@pytest.mark.parametrize("count", [0, 59, 1500])
+def test_a_sample_has_the_oldest_the_newest_and_no_long_gap(count):
+    present = [f"{number:04}" for number in range(count)]
+    skipped = skippable(present)
+    read = [int(key) for key in present if key not in skipped]
+    assert len(read) == count if count < 60 else len(read) < 90
+    assert read[:1] + read[-30:] == [*range(count)][:1] + [*range(count)][-30:]
+    assert all(later - earlier <= max(count / 30, 1) for earlier, later in pairwise(read))
+
+
+def test_a_write_that_a_read_back_has_skipped_was_not_seen_then():
+    read_backs = [ReadBack(2, 3, 1, {}), ReadBack(5, 6, 1, {}, skipped=frozenset("a"))]
+    [outcome] = outcomes(WriteRecord([Write("a", 1, "")], read_backs=read_backs))
+    assert (outcome.state, outcome.seen_at) == ("present", 2)

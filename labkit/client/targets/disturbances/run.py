@@ -201,14 +201,15 @@ class _Conductor:
         self._load.mark("end", problem=text, unhealthy=unhealthy)
         return problem, unsettled
 
-    def _conclude(self) -> None:
-        """Read the writes back, and show the step's result."""
+    def _conclude(self, *, may_sample: bool = False) -> None:
+        """Read the writes back, and show the step's result. The last read-back reads them all."""
         if self._reads_back and self._number == len(self._planned):
             replicas = self._load.ready_replicas()
             servers = _processes(replicas[name] for name in {self._service, *self._servers()})
             self._is_replaced = self._older.isdisjoint(servers)
         if self._reads_back:
-            self._load.read_back(after_replacement=self._is_replaced)
+            may_sample = may_sample and not self._is_replaced
+            self._load.read_back(after_replacement=self._is_replaced, may_sample=may_sample)
         load = self._load.summary()
         self._on_result(load)
         if self._reads_back and (unreadable := load["writes"]["unreadable"]):
@@ -239,7 +240,7 @@ class _Conductor:
         self._front.restore()
         if has_changes or (not unsettled and self._load.progress()["unsettled"]):
             unsettled = self._settle()
-        self._conclude()
+        self._conclude(may_sample=not unsettled)
         if unsettled:
             raise _Stopped(f"the application has not returned to normal: {unsettled}")
 
@@ -381,6 +382,7 @@ class _Conductor:
             replacements = [self._workloads[name].plan_replace(replicas[name]) for name in names]
         except NotApplicable as reason:
             self._skip(self._service, REPLACE, str(reason))
+            self._load.read_back()
             return
 
         def are_replaced() -> bool:
