@@ -23,7 +23,7 @@ from labkit.instructor.gradebook.sheet_intake import is_older, older_note, sheet
 
 @dataclass(frozen=True, kw_only=True)
 class Export:
-    """A file for the platform. `kind` is "sheet", "feedback" or "gradescope"."""
+    """A file for the platform. `kind` is "sheet", "feedback", "table" or "gradescope"."""
 
     kind: str
     name: str

@@ -38,6 +38,14 @@ def _sheet(visit: Visit) -> Export:
     )
 
 
+def _platform(visit: Visit) -> str:
+    """Return the platform that takes a sheet and the reports back, or "" for any other."""
+    if visit.directory.record.sheet:
+        return returning.stored_sheet(visit.directory).platform
+    platforms = (row.origin.platform for row in visit.grades)
+    return next((name for name in platforms if name in ("moodle", "canvas")), "")
+
+
 def show_exports(visit: Visit) -> Reply:
     if not visit.grades:
         return visit.go("")
@@ -45,11 +53,10 @@ def show_exports(visit: Visit) -> Reply:
     with directory.reading() as state:
         stored = returning.stored_sheet(directory) if directory.record.sheet else None
         last, pending = {fact.kind: fact for fact in directory.record.exports}, len(state.pending)
-    platforms = [stored.platform] if stored else [row.origin.platform for row in visit.grades]
     return visit.page(
         "return",
         pending=pending,
-        platform=next((name for name in platforms if name in ("moodle", "canvas")), ""),
+        platform=_platform(visit),
         stored=stored,
         columns=assignment_columns(stored) if stored else [],
         sheet=_offer(lambda: _sheet(visit)),
@@ -63,12 +70,25 @@ def download_export(visit: Visit) -> Reply:
         return show_exports(visit)
     directory, kind = visit.directory, visit.typed("export")
     if kind in ("csv", "xlsx"):
-        returning.finished_grades(directory)
-        publication = Publisher(directory).publish()
-        path = publication.table if kind == "csv" else publication.spreadsheet
-        return Download(f"{visit.exercise}.{kind}", path.read_bytes())
+        return _download_table(visit, kind)
     if kind not in ("sheet", "feedback"):
         raise InvalidParameter(f"there is no export {kind!r}")
     export = _sheet(visit) if kind == "sheet" else returning.feedback(directory)
     returning.record_export(directory, export)
     return Download(export.name, export.data)
+
+
+def _download_table(visit: Visit, suffix: str) -> Reply:
+    grades = returning.finished_grades(visit.directory)
+    publication = Publisher(visit.directory).publish()
+    path = publication.table if suffix == "csv" else publication.spreadsheet
+    name, data = f"{visit.exercise}.{suffix}", path.read_bytes()
+    if not _platform(visit):  # then the table is how marks are returned
+        marks: dict[str, float | None] = {
+            row.student: row.final_score for row in grades if row.final_score is not None
+        }
+        export = Export(
+            kind="table", name=name, data=data, count=len(marks), platform="", marks=marks
+        )
+        returning.record_export(visit.directory, export)
+    return Download(name, data)

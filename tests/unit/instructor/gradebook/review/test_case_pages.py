@@ -192,6 +192,12 @@ def test_the_exports_leave_out_what_is_undecided_and_say_so(page):
     assert "1 mark changed since your download" in instructor.get("return").text
 
 
+def test_on_another_platform_the_table_returns_the_marks(page):
+    instructor = page(result(student="ada")).get("return")
+    assert "ada,03-walls,1.5" in instructor.press("CSV").html
+    assert "1 mark is returned" in instructor.get("").text
+
+
 def test_a_common_mistake_leads_to_its_students(page):
     instructor = page(result(student="ada"), result(student="bo")).get("report")
     assert "2 × 2 ada · bo" in instructor.text
