@@ -52,6 +52,7 @@ def drop(page, *dropped):
         page.evaluate(DROP, [(name, list(data)) for name, data in dropped])
 
 
+@pytest.mark.release
 def test_a_class_is_decided_marked_and_returned_with_the_keyboard(page, tmp_path):
     write_class(tmp_path / "grades")
     with opened(tmp_path / "grades") as instructor:
