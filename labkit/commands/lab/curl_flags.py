@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.files.text_files import decode
+from labkit.base.files.text_files import decode, describe_bom
+from labkit.base.output.sanitize import for_terminal
 from labkit.load.options import LoadBody
 from labkit.load.request import BODY_MAX, header_lines
 
@@ -39,6 +40,8 @@ def _body_in(name: str, surface: Surface) -> str:
     """Return a file without its line ends, as curl does. Other bytes than UTF-8 are kept."""
     data = _read("-d", name, surface)
     has_mark = data.startswith((codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    if has_mark:  # curl would send it as it is, and no server or {{id}} would work
+        surface.err(f"{for_terminal(name)} is in {describe_bom(data)}: sending it as plain UTF-8\n")
     text = decode(data, name) if has_mark else data.decode(errors="surrogateescape")
     return text.replace("\r", "").replace("\n", "")
 
