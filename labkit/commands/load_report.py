@@ -131,10 +131,11 @@ def _writes(load: LoadSummary, *, has_picture: bool) -> str:
         explanation = explanation_of(cause)
         repeated = "The cause is the same." if explanation in explained else explanation
         example, first = f"GET {cause['example']}", cause["ids"][0]
-        example += "" if first in example else f" should show {first}"
+        if first not in example and load["writes"].get("has_ids", True):
+            example += f" should show {first}"
         text += _paragraph(f"{heading_of(cause, load)} {repeated} For example: {example}")
         explained.add(explanation)
-    return text + "".join(map(_paragraph, [totals_of(load["writes"]), *notes_on(load["writes"])]))
+    return text + "".join(map(_paragraph, [totals_of(load["writes"]), *notes_on(load)]))
 
 
 def _writes_cell(result: DisturbanceResult) -> str:

@@ -74,6 +74,8 @@ class ControlledReads:
         self._never_written = next(ids)
         self._pattern = id_pattern(self._never_written[:9])
         self._key_names = sorted(placeholders([self._read.path, self._read.body or ""]) - {"id"})
+        self._has_ids = session.scenario.write.request.has_id
+        """Without them, a write is known only by the key that the application has given it."""
         self._keys: dict[str, tuple[str, ...]] = {}
         self._is_limited, self._next_at = bool(session.scenario.rate), 0.0
         self._mentions = 1
@@ -121,17 +123,14 @@ class ControlledReads:
                 return MISSED
         if self._absence is None:
             # Some servers crash on a record that does not exist, so this is not asked earlier.
-            values = {name: _made_up(value) for name, value in self._own_values().items()}
-            unknown = self._fresh._replace(
-                id=self._never_written, values={**self._fresh.values, **values}
-            )
-            self._absence = (await self.get(unknown)).about(unknown.id)
+            self._absence = (await self._get_never_written()).about(self._never_written)
         return result_of(answer, self._mentions, self._absence)
 
-    def _own_values(self) -> dict[str, str]:
-        """Return the values by which the application knows the fresh write."""
-        names = self._session.scenario.write.captures.keys() & self._key_names
-        return {name: self._fresh.values[name] for name in names}
+    async def _get_never_written(self) -> Response:
+        values = dict(self._fresh.values)
+        if not self._read.has_id:
+            values |= {name: _made_up(values[name]) for name in self._session.scenario.key_names}
+        return await self.get(self._fresh._replace(id=self._never_written, values=values))
 
     def describe(self, write: Write, response: Response) -> str:
         """Return what came instead of a write."""
@@ -150,16 +149,19 @@ class ControlledReads:
         """Learn how a response shows a write, and how its absence. Raises Inconclusive."""
         self._keys = {write.id: self.key_of(write) for write in writes}
         self._fresh, confirmation = await self._write()
+        if not self._has_ids and len(set(self._keys.values())) < len(self._keys):
+            raise Inconclusive(
+                "two writes got the same key, so a read cannot tell them apart",
+                f"the store may have lost its counter; to find out, put {ID} into a stored value",
+                is_final=True,
+            )
+        asks_for_one = self._read.has_id or not self._has_ids
         deadline, pause_s = time.monotonic() + self._timeout_s, PAUSE_S / 10
         while True:
             response = await self.get(self._fresh)
-            control = response
-            if self._read.has_id:
-                control = await self.get(self._fresh._replace(id=self._never_written))
-            absence = control.about(self._never_written)
-            mentions = required_mentions(
-                absence, response.about(self._fresh.id), is_asked_by_id=self._read.has_id
-            )
+            control = await self._get_never_written() if asks_for_one else response
+            absence, answer = control.about(self._never_written), response.about(self._fresh.id)
+            mentions = required_mentions(absence, answer, is_asked_by_id=asks_for_one)
             if mentions is not None:
                 break
             if time.monotonic() > deadline:
@@ -167,7 +169,7 @@ class ControlledReads:
             await asyncio.sleep(pause_s)
             pause_s = min(2 * pause_s, PAUSE_S)
         self._mentions = mentions
-        self._absence = absence if self._read.has_id or not self._own_values() else None
+        self._absence = absence if asks_for_one or not self._session.scenario.key_names else None
         self._session.state = replace(self._session.state, confirmation=confirmation)
 
     async def _write(self) -> tuple[Write, str]:
@@ -195,6 +197,11 @@ class ControlledReads:
                 f"the read of an ID that was never written fails ({control.description})",
                 "let the application answer 404 then: an error would prove no loss",
             )
+        if answer.has_content and not self._has_ids:
+            return Inconclusive(
+                f"the read of a key that was never given out succeeds ({control.description})",
+                f"let the application answer 404 then, or put {ID} into a value that it stores",
+            )
         read = f"{self._read.method} {fresh.read_path.replace(ID, fresh.id)}"
         problem = f"{self._timeout_s:g} s after a fresh write, {read}: "
         problem += self.describe(fresh, response)
@@ -204,6 +211,8 @@ class ControlledReads:
         elif answer.has_content:
             problem += ", and is like that for an ID that was never written" * self._read.has_id
             hint = f"put {ID} into a value that the read returns; a slow store needs --read-timeout"
+            if self._session.scenario.key_names:
+                hint += f". If the application stores no text of yours, leave {ID} out"
         return Inconclusive(problem, hint)
 
     async def confirm(self, attempts: int) -> None:

@@ -111,6 +111,8 @@ class WriteSummary(WriteTotals):
     hint: str
     """What to try about the `problem`."""
     unreadable: Obstacle | None
+    has_ids: bool
+    """Whether the writes contain their IDs. Otherwise a read asks by the application's key."""
     new_logins: int
     """How often the setup was repeated, because the application had refused the login."""
     not_tested: list[str]
@@ -259,6 +261,7 @@ class LoadProgress(TypedDict):
     workloads: dict[str, list[JsonDict]]
     """By workload, the fields of each current `Replica`."""
     id_prefix: str
+    """The start of the IDs in the writes, or "" if they contain none."""
     is_reading: bool
     waiting_for: str
     """What the read-back is waiting for, or ""."""

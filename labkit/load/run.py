@@ -249,7 +249,7 @@ class Load:
                 name: [replica._asdict() for replica in workload.current()]
                 for name, workload in record.workloads.items()
             },
-            id_prefix=self._traffic.job.id_prefix,
+            id_prefix=self._traffic.job.id_prefix if self._traffic.job.request.has_id else "",
             is_reading=self._writes is not None and self._writes.is_reading,
             waiting_for=self._writes.waiting_for if self._writes else "",
             is_waiting=not (tally.statuses or record.losses),

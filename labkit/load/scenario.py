@@ -81,6 +81,19 @@ class Scenario:
         return placeholders(texts)
 
     @property
+    def key_names(self) -> set[str]:
+        """The captures of the write by which the read asks for it."""
+        texts = [self.read.path, self.read.body or ""] if self.read else []
+        return placeholders(texts) & self.write.captures.keys()
+
+    @property
+    def tells_writes_apart(self) -> bool:
+        """Whether each write has an ID of ours, or else the read asks by the application's key."""
+        return self.write.request.has_id or bool(
+            self.read and self.key_names and not self.read.has_id
+        )
+
+    @property
     def environment_names(self) -> list[str]:
         """Each NAME for which a request has `{{env.NAME}}`."""
         steps = (*self.setup, *self.before_write, self.write)
@@ -148,14 +161,15 @@ def scenario_of_flags(
     check_path("--read", read_path)
     hint = f"write {ID}, or {{{{response.FIELD}}}} for a field of the write's JSON response"
     _check_placeholders([read_path], hint, allowed="{{" + RESPONSE_PREFIX)
-    if not write.has_id:
+    headers = tuple(header for header in write.headers if not is_for_one_write(*header))
+    read = Request("GET", read_path, headers, omitted=write.omitted)
+    scenario = Scenario(write=Step(write), read=read).with_response_fields()
+    if not scenario.tells_writes_apart:
         raise InvalidParameter(
             f"--read cannot tell the writes apart: neither --path nor -d contains {ID}",
             hint=f"put it into a value that the application stores, as in -d 'item={ID}'",
         )
-    headers = tuple(header for header in write.headers if not is_for_one_write(*header))
-    read = Request("GET", read_path, headers, omitted=write.omitted)
-    return Scenario(write=Step(write), read=read).with_response_fields()
+    return scenario
 
 
 def _check_placeholders(texts: Sequence[str], hint: str, allowed: str = ID) -> None:

@@ -84,8 +84,6 @@ def parse_scenario(table: Mapping[str, object]) -> Scenario:
         before = [steps.parse(item, "write") for item in items[:-1]]
         steps.known.add("id")
         write = steps.parse(items[-1], "write", is_write=True)
-        if not write.request.has_id:
-            raise InvalidParameter(f"must contain {ID}, by which each write is found again")
     scenario = Scenario(setup=setup, before_write=before, write=write, rate=parse_rate(table))
     if "read" not in table:
         return scenario
@@ -94,7 +92,14 @@ def parse_scenario(table: Mapping[str, object]) -> Scenario:
         if isinstance(table["read"], dict) and "until" in table["read"]:
             until = _condition(_text(table["read"]["until"]))
             steps.check_placeholders([until.query.argument, until.value], "read")
-    return replace(scenario, read=read, until=until).with_response_fields()
+    scenario = replace(scenario, read=read, until=until).with_response_fields()
+    with _reading("write"):
+        if not scenario.tells_writes_apart:
+            raise InvalidParameter(
+                f"must contain {ID}, by which each write is found again, unless `read` asks by a "
+                "key from its response"
+            )
+    return scenario
 
 
 def parse_rate(table: Mapping[str, object]) -> float:

@@ -130,7 +130,8 @@ class Requester:
 
     def __init__(self, session: Session, identifiers: Iterator[str]) -> None:
         self._session, self._scenario = session, session.scenario
-        self._identifiers = identifiers if self._scenario.write.request.has_id else None
+        needs_ids = self._scenario.write.request.has_id or self._scenario.read
+        self._identifiers = identifiers if needs_ids else None
 
     async def count(
         self, target: Target, bucket: Bucket, connections: Connections, late_for: str = ""

@@ -149,6 +149,7 @@ class WriteChecker:
             **totals,
             hint=self._hint,
             unreadable=self._unreadable,
+            has_ids=self._job.scenario.write.request.has_id,
             new_logins=max(session.logins - 1, 0) if session else 0,
             not_tested=self._not_tested(),
         )

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Final
 
+from labkit.load.refusals import ERROR
 from labkit.load.results import (
     ExplainedCause,
     LoadSummary,
     WriteCounts,
     WriteLoss,
-    WriteSummary,
     WriteTotals,
 )
 
@@ -43,11 +43,18 @@ def totals_of(writes: WriteTotals) -> str:
     return text
 
 
-def notes_on(writes: WriteSummary) -> list[str]:
-    """Return what to do about unread writes, or what a pass has not tested."""
-    notes = []
-    if writes["unread"] and writes.get("hint"):
+def notes_on(load: LoadSummary) -> list[str]:
+    """Return what to do about unread writes, how writes have failed, and what is not tested."""
+    writes, notes = load["writes"], []
+    has_remedy = any(cause["remedy"] and not cause["unavoidable"] for cause in load["causes"])
+    if writes["unread"] and writes.get("hint") and not has_remedy:
         notes.append(f"Next, {writes['hint']}.")
+    errors = {reason: n for reason, n in load["failures"].items() if reason.startswith(ERROR)}
+    if errors:
+        notes.append(
+            f"{count_of(sum(errors.values()), 'got')} {next(iter(errors)).rstrip('.')}. "
+            "Clients take such a status for a success."
+        )
     if count := writes.get("new_logins"):
         times = "once" if count == 1 else f"{count} times"
         notes.append(f"After refused requests, the setup was repeated {times} to log in again.")

@@ -281,7 +281,7 @@ def _validated(key: str, answer: str, fields: dict[str, Any]) -> object:
     if key == "health" and not re.fullmatch(r"/[!-~]*", answer):
         raise InvalidParameter("A path begins with /, and has no spaces.")
     if key == "write":
-        parse_scenario({"write": answer})
+        parse_scenario({"write": answer, "read": "/"})
     if key == "read":
         parse_scenario({"write": fields["write"], "read": answer})
     return answer

@@ -2,7 +2,7 @@
 
 import gzip
 from collections import Counter
-from itertools import islice
+from itertools import count, islice
 
 import pytest
 
@@ -193,3 +193,29 @@ async def test_a_write_that_its_worker_never_finishes_is_not_lost(until):
     _, result = await read(respond, {"request": LIST, "until": until}, timeout_s=0.2)
     assert result.absent == dict.fromkeys(IDS[4:], "unfinished")
     assert "is still 'new'" in result.unmet
+
+
+@pytest.mark.parametrize(
+    ("key_of", "unknown", "states", "problem"),
+    [
+        (lambda number, _: f"3f2a-9c0b{number}e", {"status": "error"}, "ppl", ""),
+        (lambda _, jobs: len(jobs), {"status": "error"}, "uuu", "the same key"),
+        (lambda number, _: number, {"state": "pending"}, "uuu", "never given out succeeds"),
+    ],
+    ids=["random keys", "a counter that is lost too", "an unknown job looks like any"],
+)
+async def test_a_job_without_an_id_of_ours_is_known_by_its_key(key_of, unknown, states, problem):
+    jobs, numbers = [], count()
+
+    def application(call):
+        if call.method == "POST":
+            jobs.append(str(key_of(next(numbers), jobs)))
+            return 202, {"job": jobs[-1]}
+        return 200, {"state": "pending"} if call.key in jobs else unknown
+
+    async with serving(application) as target:
+        visitor = Visitor(target, write="POST /jobs type=1", read="/jobs/{{response.job}}")
+        await visitor.write(3)
+        jobs.pop()
+        result = await visitor.read()
+    assert (visitor.states(result), problem in result.problem) == (states, True)

@@ -274,7 +274,8 @@ class _Conductor:
         if not self._reads_back or aim in self._files:
             return
         self._files[aim], files = None, dict[str, str]()
-        prefix = self._load.progress()["id_prefix"]
+        if not (prefix := self._load.progress()["id_prefix"]):
+            return
         for replica in self._load.ready_replicas()[aim]:
             if (engine := self._workloads[aim].engine_of(replica)) is None:
                 return
