@@ -18,11 +18,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import unquote
 
 from labkit.base.errors import InvalidParameter
-from labkit.load.exchange import Exchange
 from labkit.load.request import path_of
 
 if TYPE_CHECKING:
     from jsonpath import CompoundJSONPath, JSONPath
+
+    from labkit.load.exchange import Exchange
 
 KINDS = ("json", "header", "form", "cookie", "regex")
 RESPONSE_FIELD = "field"

@@ -6,10 +6,13 @@ What is recognized here gets a name. Any other way is caught by the controls of 
 from __future__ import annotations
 
 import re
+from typing import TYPE_CHECKING
 
 from labkit.load.captures import as_text, json_of
-from labkit.load.exchange import Exchange
 from labkit.load.request import path_of
+
+if TYPE_CHECKING:
+    from labkit.load.exchange import Exchange
 
 RATE_LIMIT = "a rate limit"
 LOGIN = "the login is not accepted"
