@@ -6,6 +6,7 @@ import sys
 import pytest
 
 from labkit.records.course.notebook_file import read_document
+from labkit.records.course.recorded_base import checks_file
 from tests.course.conftest import ROOT
 from tests.support.german import translate
 
@@ -37,6 +38,9 @@ def test_a_german_chapter_and_exercise_pass_with_unchanged_checks(tmp_path):
 
     assert f"chapter {NAME}: " in report
     assert f"exercise {NAME}: " in report
-    checks = [*root.glob("notebooks/*.checks.py"), root / f"exercises/{NAME}/checks.py"]
-    for path in checks:
-        assert path.read_bytes() == (ROOT / path.relative_to(root)).read_bytes()
+    used = {
+        f"notebooks/{NAME}.checks.py": checks_file(notebooks[0]),
+        f"exercises/{NAME}/checks.py": root / f"exercises/{NAME}/checks.py",
+    }
+    for original, path in used.items():
+        assert path.read_bytes() == (ROOT / original).read_bytes()
