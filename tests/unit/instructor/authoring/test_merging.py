@@ -308,6 +308,7 @@ def test_an_own_lesson_with_the_name_of_labkits_is_no_copy(capsys):
     assert not BASE.exists()
 
 
+@pytest.mark.release
 def test_students_who_have_begun_keep_tasks_that_labkit_has_replaced(capsys):
     name = next(
         path.name

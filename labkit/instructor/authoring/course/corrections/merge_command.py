@@ -35,7 +35,10 @@ def describe_corrections(copy: LessonCopy) -> str:
         return f"{_UNKNOWN}: `labkit course merge` shows the difference"
     if copy.has_base and (names := copy.corrected_files()):
         files = abbreviate([Path(name).name for name in names], _MAX_NAMED)
-        return f"labkit has corrected {files} since you copied it: run `labkit course merge`"
+        return (
+            f"labkit has corrected {files} since you copied it: run `labkit course merge`, "
+            "whose --dry-run shows the difference"
+        )
     return ""
 
 
@@ -95,7 +98,7 @@ def merge_copies(copies: Sequence[LessonCopy], say: _Say, *, dry_run: bool) -> b
                 merged += _merge(copy, say)
             problems = copy.conflicts()
         except LabkitError as error:
-            problems = ["; ".join(filter(None, (f"not merged: {error.message}", error.hint)))]
+            problems = ["\n    ".join(filter(None, (f"not merged: {error.message}", error.hint)))]
         for problem in problems:
             say(f"✘ {copy.name}: {problem}")
             is_done = False
