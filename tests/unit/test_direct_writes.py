@@ -67,6 +67,9 @@ ALLOWED = {
         edited_files.keeping_file own_files.start_cell
     """,
     "it first copies the files to a name that is free": "upgrade._convert upgrade._keep",
+    "it is in the review page's inbox, which has only copies of dropped files": """
+        inbox.put inbox.recognize_as inbox.queue inbox.remove runs._grade
+    """,
     "it writes to a pipe": "capture._relay_input",
     "it writes an archive in memory": "testbed_images.layer_of tar_files.repack",
     "it opens its own standard output": "driver.main worker.__init__",
@@ -75,6 +78,7 @@ ALLOWED = {
         chapter.leave journal.write open_notebook.keep_deleted chapter_state._build
         answers._write answers_directory._inherit contents.put publication.publish
         upgrade.upgrade_directory upgrade._write_record
+        comparison_cache.save_comparison last_options.save_options
         learner_copy.set_machine_notice origin.take_course
         origin.update_copy publish.publish_changes
         build.write run.keep_run

@@ -41,6 +41,7 @@ ROWS = {
     "the other files": "grading.submissions.uploads:EXERCISE_LIMITS.files :EXERCISE_LIMITS.size",
     "an archive of": "grading.submissions.archives:MAX_FILES :MAX_UNPACKED_BYTES :_MAX_DEPTH",
     "a roster": "instructor.gradebook.lms.sheet:_MAX_BYTES",
+    "a download": "instructor.gradebook.review.inbox:_MAX_DOWNLOAD_BYTES",
     "a published course": "lessons.copy.origin:_MAX_BYTES",
     "a project": """grading.submissions.uploads:PROJECT_LIMITS.size :PROJECT_LIMITS.files
         practice.project.runner:COMMAND_S""",

@@ -15,7 +15,8 @@ from labkit.grading.reports.result import private_folder
 from labkit.grading.submissions.file_kinds import ARCHIVE_SUFFIX
 
 DOWNLOAD, SHEET = "download", "sheet"
-MAX_BYTES = {DOWNLOAD: 2 << 30, SHEET: 16 << 20}
+_MAX_DOWNLOAD_BYTES = 2 << 30
+MAX_BYTES = {DOWNLOAD: _MAX_DOWNLOAD_BYTES, SHEET: 16 << 20}
 LIMITS = "Up to 2 GiB for the zip file, and 16 MiB for the sheet"
 _ABANDONED_S = 3600
 
