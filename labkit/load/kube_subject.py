@@ -246,6 +246,7 @@ class KubeSubject(LoadSubject):
             container=container.status.get("containerID", "").rpartition("/")[2],
             is_backing_off=container.is_crash_looping and not is_stopping,
             mounts=_mounts_of(pod, server),
+            cannot_start=any(item.cannot_start for item in reported.values()),
         )
 
     def _unique_name(self, pod: JsonDict) -> str:

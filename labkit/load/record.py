@@ -76,6 +76,8 @@ class Replica(NamedTuple):
     """Whether that container has exited once more, and the kubelet delays its restart."""
     mounts: Sequence[tuple[str, Scope]] = ()
     """The path of each volume to which that container can write."""
+    cannot_start: bool = False
+    """Whether one of its containers waits for something, such as an image that is not found."""
 
     @property
     def object_name(self) -> str:

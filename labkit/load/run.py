@@ -30,7 +30,7 @@ from labkit.load.results import (
     RequestLoss,
 )
 from labkit.load.sender import BUCKET_S, LateRequests, SendJob
-from labkit.load.settling import Unsettled
+from labkit.load.settling import Unsettled, broken_version
 from labkit.load.steps import HANG, HANG_TIMEOUT_S, RELEASE_STEPS, REPLACE
 from labkit.load.subject import LabNodes, LoadSubject
 from labkit.load.tally import Tally
@@ -269,6 +269,10 @@ class Load:
             and self._workload(disturbance.workload).changed_at < disturbance.started_at
         ):
             return Unsettled("the orchestrator has not reacted")
+        if disturbance and disturbance.name in RELEASE_STEPS:
+            for workload in record.workloads.values():
+                if unsettled := broken_version(workload, disturbance.started_at):
+                    return unsettled
         if unsettled := self._watcher.unsettled():
             return unsettled
         quiet_s = min(max(_QUIET_REQUESTS / self._traffic.job.rate, _QUIET_S_MIN), _QUIET_S_MAX)

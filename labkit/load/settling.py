@@ -11,6 +11,7 @@ _DETECTION_S = 90.0
 _REMOVAL_S = 15.0
 _STUCK_S = 10.0
 _PAUSED_S = 1.0
+_CRASHES_MAX = 3
 
 
 class Unsettled(NamedTuple):
@@ -19,6 +20,20 @@ class Unsettled(NamedTuple):
     reason: str
     timeout_s: float | None = None
     """How long to wait if no replica changes, or None for the caller's default."""
+
+
+def broken_version(record: LoadRecord, since: float) -> Unsettled | None:
+    """Return why the replicas that a release has created will not become ready, if that shows."""
+    for history in record.histories.values():
+        replica = history[-1].replica
+        if history[0].at < since or replica.is_ready or replica.is_stopping:
+            continue
+        name = f"{record.noun} {replica.object_name}"
+        if replica.cannot_start:
+            return Unsettled(f"{name} cannot start; check its image and its settings", _STUCK_S)
+        if replica.crashes >= _CRASHES_MAX:
+            return Unsettled(f"{name} keeps exiting with code {replica.exit_code}", _PAUSED_S)
+    return None
 
 
 def unsettled_replicas(record: LoadRecord, desired: int, phase: str) -> Unsettled | None:

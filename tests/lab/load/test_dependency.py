@@ -36,6 +36,12 @@ def state_of(lab):
     }
 
 
+def kill_with_guard(lab, process):
+    [guard] = [pid for pid in lab.family() if is_guard(pid)]
+    os.kill(guard, signal.SIGKILL)
+    process.kill()
+
+
 def names_of(result):
     return [step["name"] for step in result["disturbances"] if not step["skipped"]]
 
@@ -100,9 +106,7 @@ def test_an_ingress_is_reached_and_the_next_start_undoes_a_killed_run(lab):
     env = {**lab.env, "KUBECONFIG": str(lab.paths.kubeconfig)}
     with subprocess.Popen(argv, env=env) as process:
         until(lambda: process.poll() or state_of(lab) != before, 120)
-        [guard] = [pid for pid in lab.family() if is_guard(pid)]
-        os.kill(guard, signal.SIGKILL)
-        process.kill()
+        kill_with_guard(lab, process)
     [run] = lab.request("GET", "/v1/loads", lab=True)[1]
     assert (run["route"], run["host"]) == ("ingress/memos", "memos.test")
     assert run["writes"]["present"]
@@ -135,6 +139,32 @@ def test_compose_with_a_port_that_the_engine_chooses(lab):
     assert containers() == before
 
 
+@pytest.mark.parametrize("service", ["compose/web", "m_web"])
+def test_the_labs_start_brings_back_a_stopped_service(lab, service, tmp_path):
+    def has_store():
+        return "db" in labkit(lab, "docker", "ps", "--format", "{{.Names}}").stdout
+
+    build(lab)
+    if service == "m_web":
+        deploy_stack(lab, "/live", tmp_path)
+    else:
+        labkit(lab, "docker", "compose", "-f", str(HERE / "compose.yaml"), "up", "-d")
+    argv = [*LABKIT, "load", service, "--path", "/live", "--disturb", "outage", "--aim", "all"]
+    with subprocess.Popen(argv, env=lab.env) as process:
+        until(lambda: not has_store(), 60)
+        kill_with_guard(lab, process)
+    lab.down()
+    lab.start()
+    until(lambda: has_store() and not any(lab.paths.home.glob("disturbances/*.json")), 60)
+
+
+def deploy_stack(lab, probe, directory):
+    stack = directory / "stack.yaml"
+    stack.write_text((HERE / "stack.yaml").read_text().replace("${PROBE}", probe))
+    labkit(lab, "docker", "swarm", "init")
+    labkit(lab, "docker", "stack", "deploy", "--detach=false", "-c", str(stack), "m")
+
+
 @pytest.mark.parametrize("probe", ["/live", "/health"])
 def test_a_swarm_stack(lab, probe, tmp_path):
     def specs():
@@ -143,10 +173,7 @@ def test_a_swarm_stack(lab, probe, tmp_path):
         ).stdout
 
     build(lab, "2")
-    stack = tmp_path / "stack.yaml"
-    stack.write_text((HERE / "stack.yaml").read_text().replace("${PROBE}", probe))
-    labkit(lab, "docker", "swarm", "init")
-    labkit(lab, "docker", "stack", "deploy", "--detach=false", "-c", str(stack), "m")
+    deploy_stack(lab, probe, tmp_path)
     before = specs()
     if probe == "/health":
         result = load(lab, "m_web", "--disturb", "outage", "--aim", "m_db")

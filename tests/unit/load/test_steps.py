@@ -6,6 +6,7 @@ import pytest
 
 from labkit.load.activities import note_jobs, rollouts_of
 from labkit.load.record import LoadRecord, Loss, Replica, Step
+from labkit.load.settling import broken_version
 from labkit.load.verdict import LoadDisturbance, judge
 from labkit.load.writes import ReadBack, Write, WriteRecord, outcomes, skippable
 from tests.unit.load.records import CRASHED, NEW, A, B, record_of, refused, stopping
@@ -162,6 +163,19 @@ def test_an_error_during_a_release_names_its_version_only_if_that_is_known(step,
 def test_the_replacement_of_the_servers_changes_no_verdict():
     web = {1: [A], 20: [], 22: [NEW]}
     assert result_of(Step("replace", "web", 19, 30), [refused(23, NEW)], web) == ("recovered", {})
+
+
+@pytest.mark.parametrize(
+    ("fields", "text"),
+    [({"cannot_start": True}, "cannot start"), ({"crashes": 3, "exit_code": 2}, "with code 2")],
+)
+def test_a_release_does_not_wait_long_for_a_version_that_cannot_run(fields, text):
+    starting = V2._replace(is_ready=False)
+    assert broken_version(record_of({1: [A], 20: [A, starting]}), since=19) is None
+    record = record_of({1: [A], 20: [A, starting._replace(**fields)]})
+    reason, timeout_s = broken_version(record, since=19)
+    assert (text in reason, timeout_s <= 10) == (True, True)
+    assert broken_version(record, since=21) is None  # the rollback is not blamed for it
 
 
 def periods(activities):

@@ -95,7 +95,7 @@ def disturb(
     with ExitStack() as stack:
         workloads = {
             name: stack.enter_context(closing(open_workload(load.source, name, namespace, sender)))
-            for name in load.replicas()
+            for name in dict.fromkeys([*load.replicas(), *summary["aims"]])
         }
         conductor = _Conductor(load, course, summary, workloads, on_result)
         # All workloads of a cluster share one journal, so any of them can restore the others.
