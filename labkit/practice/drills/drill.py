@@ -160,9 +160,9 @@ class Drill:
         if not self.scene.url:
             for companion in companions_of(values):
                 del values[companion.role]
-            if self.paths:
-                parent = self.parent or self.paths.home / "drills"
+            if parent := self.parent or (self.paths and self.paths.home / "drills"):
                 values["files"] = shlex.quote(str(parent / values["directory"]))
+            if self.paths:
                 values["kubeconfig"] = shlex.quote(str(self.paths.kubeconfig))
         return values
 
