@@ -5,7 +5,7 @@ disturbances that 0.11.0 has. The argument is the Python of an installed 0.11.0,
 
 The floor is less than what `load` cannot shorten: it is the time from each change until the last
 change of readiness or the end of the last rollout, undoing included. It leaves out Pods that are
-still stopping. Half of it is the wait before Kubernetes gives up on a node.
+still stopping. Its largest part is the wait before Kubernetes gives up on a node.
 """
 
 import json
