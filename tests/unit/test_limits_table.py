@@ -33,7 +33,7 @@ ROWS = {
     "all Gateways": """cluster.kube.gateway.listeners:_LISTENERS_MAX
         cluster.kube.gateway.attachment:_CONFIG_BYTES_MAX""",
     "a path": "cluster.kube.gateway.rules:_TEXT_MAX",
-    "`labkit load`": "load.options:_RATE_MAX :_SECONDS_MAX",
+    "`labkit load`": "load.scenario_table:RATE_MAX load.options:_SECONDS_MAX",
     "the output": "jupyter.magics.stream:HEAD_LINES :HEAD_CHARACTERS :TAIL_CHARACTERS",
     "a notebook": "records.course.notebook_file:MAX_NOTEBOOK_BYTES",
     "the values": "records.course.answers:MAX_BYTES",
