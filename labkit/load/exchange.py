@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import os
 import re
 import socket
 import string
 import zlib
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache, lru_cache
 from urllib.parse import quote
@@ -30,6 +32,7 @@ _TEXT_MAX = 60
 _ID = ID.encode()
 _DEFAULT_HEADERS = {"User-Agent": f"labkit/{__version__}", "Accept": "*/*"}
 _KEPT_HEADER = re.compile(rb"(?im)^(?:location|set-cookie|content-encoding):[ -~]*")
+_IPV4 = re.compile(r"[\d.]+")
 _FINAL_STATUS = re.compile(rb"HTTP/1\.[01] [2-5]")
 _HEAD = re.compile(rb"HTTP/[\d.]+ +(\d{3}[ -~]*)\r?\n((?:[^\n:]+:[^\n]*\n)*)\r?\n")
 
@@ -65,6 +68,22 @@ def open_socket(target: Target) -> socket.socket:
     sock = socket.socket(_family(target.host))
     sock.setblocking(False)
     return sock
+
+
+async def _connect(sock: socket.socket, target: Target) -> None:
+    """Connect a socket. On one machine that is done at once, without a turn of the loop."""
+    address = target.host, target.port
+    if _IPV4.fullmatch(target.host):  # a name would block while it is resolved
+        if (code := sock.connect_ex(address)) not in (0, errno.EINPROGRESS):
+            raise OSError(code, os.strerror(code))
+        with suppress(OSError):
+            sock.getpeername()
+            return
+    try:
+        await asyncio.get_running_loop().sock_connect(sock, address)
+    except OSError as error:
+        if error.errno != errno.EISCONN:
+            raise
 
 
 @lru_cache(maxsize=8)
@@ -128,7 +147,7 @@ class Exchange:
         """Send the request and read the whole response. Raises OSError or EOFError."""
         loop, target = asyncio.get_running_loop(), self._target
         if not self.is_reused:
-            await loop.sock_connect(sock, (target.host, target.port))
+            await _connect(sock, target)
         self.is_connected = True
         event, message = _encode(self.request, target.name, keeps_open=keeps_open)
         if self._identifier:
