@@ -182,7 +182,8 @@ WORDINGS = {
     Kind.ERROR: Wording(
         "error from the application",
         "The application itself {detail}.",
-        "Its logs may say why. Check the services that it depends on.",
+        "Its logs may say why. For a status from 400 to 499, check the request, and otherwise the "
+        "services that it depends on.",
     ),
     Kind.CRASH: Wording(
         "crash not noticed yet",
