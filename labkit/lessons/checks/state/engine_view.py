@@ -234,6 +234,10 @@ class EngineView:
         query = {"filters": _as_json(filters)}
         return list(self._docker.get("/volumes", query=query).get("Volumes") or [])
 
+    def networks(self, **filters: str) -> list[dict[str, Any]]:
+        """Return the networks that match `docker network ls` filters, such as `type="custom"`."""
+        return list(self._docker.get("/networks", query={"filters": _as_json(filters)}))
+
     def saved_image(self, image: str) -> bytes:
         """Return the archive that `docker save` writes. The check fails if the image is missing."""
         self.image(image)

@@ -77,7 +77,8 @@ def take_snapshot(docker: BoundedHttpClient, lab: BoundedHttpClient) -> dict[str
     world = World(_SnapshotApi(responses, docker), _SnapshotApi(responses, lab))
     containers, activity = world.containers(), lab.get("/v1/activity")
     queries: list[Callable[[], object]] = [partial(world.find, c.name) for c in containers]
-    queries += [world.status, world.volumes, world.machines, partial(world.containers, all=False)]
+    queries += [world.status, world.volumes, world.networks, world.machines]
+    queries.append(partial(world.containers, all=False))
     for image in world.images():
         for tag in image.get("RepoTags") or ():
             queries += [partial(world.build_steps, n) for n in (tag, tag.removesuffix(":latest"))]

@@ -87,6 +87,9 @@ def test_filters_are_sent_as_lists_of_values(docker, world):
     assert docker.received("/containers/json")[-1].filters == {"name": ["web"], "label": ["a", "b"]}
     assert world.volumes(dangling="true") == [{"Name": "data"}]
     assert docker.received("/volumes")[-1].filters == {"dangling": ["true"]}
+    docker.routes["/networks"] = [{"Name": "backend"}]
+    assert world.networks(type="custom") == [{"Name": "backend"}]
+    assert docker.received("/networks")[-1].filters == {"type": ["custom"]}
 
 
 @pytest.mark.parametrize(
