@@ -60,8 +60,12 @@ def test_a_class_is_decided_marked_and_returned_with_the_keyboard(page, tmp_path
         drop(page, ("sheet.csv", worksheet().encode()))
         page.keyboard.type("/nunez ivo")
         assert page.locator("#rows th:visible").all_inner_texts() == ["Ivo Núñez"]
-        press(page, "Escape n", "1", "p 2 Enter", "u", "c P D F Enter 1")  # two without a mark
-        press(page, "g", "1")  # four saved marks at once
+        press(page, "Enter")
+        assert page.locator("h1").inner_text() == "Ivo Núñez"
+        page.go_back()
+        press(page, "Escape n", "1", "p 2 Enter", "u")  # two without a mark
+        press(page, "c P D F Enter", "j", "k", "1")  # the comment outlasts a look at the next case
+        press(page, "g", "2")  # four saved marks at once
         press(page, "l")
         page.keyboard.type("10")
         page.get_by_text("marks would change").wait_for()

@@ -117,7 +117,7 @@ def _hardest_checks(grades: Sequence[Grade]) -> list[_CheckStatistics]:
                 check = checks.setdefault(title, _CheckStatistics(title))
                 check.shares.append(answer.score / answer.points)
                 if answer.comment and answer.score < answer.points:
-                    check.wrong[answer.comment].append(row)
+                    check.wrong[f"got the comment: {answer.comment}"].append(row)
     costly = [check for check in checks.values() if check.lost > 0]
     return sorted(costly, key=lambda check: -check.lost)[:_HARDEST]
 

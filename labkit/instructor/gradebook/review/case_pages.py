@@ -25,7 +25,7 @@ _TERMS = {
     "bonus": "the bonus",
     "waiver": "the waiver",
 }
-_FOR_MANY = {"saved": "Give the saved or earlier marks", "replayed": "Accept the marks"}
+_FOR_MANY = {"replayed": "Accept the replayed marks", "saved": "Give the saved or earlier marks"}
 
 
 def show_first_case(visit: Visit) -> Reply:
@@ -55,6 +55,7 @@ def show_student(visit: Visit) -> Reply:
         events = history(row, directory.record)
     uploads = cases.uploads(directory, case)
     counted = next((option.upload for option in uploads if option.is_counted), None)
+    options = [o for o in cases.options(directory, case) if row.review or o.choice != "keep"]
     # A student without a case has the class in place of the queue.
     others = [other.row for other in queue] if index is not None else visit.grades
     position = [other.student for other in others].index(row.student)
@@ -67,7 +68,8 @@ def show_student(visit: Visit) -> Reply:
         like=[other for other in queue if other.kind == case.kind] if row.review else [],
         previous=others[position - 1],
         following=others[(position + 1) % len(others)],
-        options=[o for o in cases.options(directory, case) if row.review or o.choice != "keep"],
+        # Someone who presses 1 from habit must not give a mark that can be forged.
+        options=sorted(options, key=lambda option: option.choice == "saved"),
         uploads=uploads,
         comments=cases.used_comments(directory),
         adjustments=describe_adjustments(row),
@@ -160,7 +162,7 @@ def decide_like_cases(visit: Visit) -> Reply:
         points=visit.typed("points"),
         comment=visit.typed("comment") or None,
     )
-    text = f"Decided {len(keys) - len(outcome.refused)} of {len(like)} like cases"
+    text = f"Decided {len(keys) - len(outcome.refused)} of {len(like)} cases"
     return visit.done(text, outcome, visit.refreshed().next_page or "cases")
 
 

@@ -68,8 +68,8 @@ def test_each_decision_leads_to_the_next_case_and_can_be_undone(page, directory)
     instructor = page(disputed("ada"), disputed("bo"), unreadable)
     assert options(instructor.follow("Decide the cases")) == ["1 Give 0"]
     assert options(instructor.press("Give 0")) == [
-        "1 Give the saved mark → 3",
-        "2 Accept the replayed mark → 1",
+        "1 Accept the replayed mark → 1",
+        "2 Give the saved mark → 3",
     ]
     instructor.press("saved mark", comment="See me.")
     assert instructor.notice == "Decided ada. 1 undecided → 3"
@@ -81,6 +81,14 @@ def test_each_decision_leads_to_the_next_case_and_can_be_undone(page, directory)
     assert marks(directory) == {"ada": None, "bo": None, "cy": 0}
     instructor.student("cy", "history").press("Take back")
     assert marks(directory)["cy"] is None
+
+
+def test_the_last_decision_can_be_undone_from_any_later_page(page, directory):
+    instructor = page(disputed("ada"), disputed("bo")).student("ada").press("saved mark")
+    assert "Last saved: Decided ada" in text(instructor.get("late").page.find(".//header"))
+    assert texts(instructor.press("Undo").page, ".//h1") == ["ada"]
+    assert marks(directory) == {"ada": None, "bo": None}
+    assert "Undo" not in instructor.get("late").html
 
 
 def test_a_refused_form_keeps_what_was_typed(page, directory):
@@ -103,7 +111,7 @@ def test_like_cases_are_decided_together_and_survive_a_regrade(page, directory):
     other = result(student="di", review=[ReviewReason(ReasonKind.FILES, "two notebooks")])
     instructor = page(disputed("ada"), disputed("bo"), disputed("cy"), other).student("ada")
     rows = table(instructor.follow("All 3 together").page.find(".//table"))
-    assert [row[1:] for row in rows] == [["1 undecided", "3", "1"]] * 3
+    assert [row[1:] for row in rows] == [["1 undecided", "1", "3"]] * 3
     keys = [box.get("value") for box in instructor.page.iterfind(".//input[@name='case']")]
     instructor.press("saved or earlier", case=keys[:2])
     save(directory, disputed("ada", "cell 2 has another output"))
@@ -158,6 +166,7 @@ def test_a_comment_on_an_answer_is_reused_with_its_points(page, directory):
     instructor.press("Which port?", comment="Nearly.")
     given = sorted((row.written[0].score, row.written[0].comment) for row in directory.grades())
     assert given == [(0.5, "Which port?"), (0.5, "Which port? Nearly.")]
+    assert "1 × got the comment: Which port? Nearly." in instructor.get("report").text
 
 
 def test_a_late_rule_is_previewed_and_applied_and_can_be_waived(page, directory):
@@ -172,6 +181,8 @@ def test_a_late_rule_is_previewed_and_applied_and_can_be_waived(page, directory)
     instructor.follow("Extend or waive")
     instructor.send(instructor.address, "term=extension&value=1")
     assert marks(directory)["Ada_1"] == 3
+    assert "extension: 1 day ·" in instructor.get("late").text
+    instructor.follow("Extend or waive")
     assert "W Waive the lateness → 4" in options(instructor)
     instructor.press("Waive")
     assert marks(directory)["Ada_1"] == 4
@@ -189,7 +200,7 @@ def test_the_exports_leave_out_what_is_undecided_and_say_so(page):
     with zipfile.ZipFile(io.BytesIO(instructor.get("return").press("feedback.zip").body)) as zipped:
         assert zipped.namelist() == ["Ada_1_assignsubmission_file/feedback.html"]
     instructor.student("Ada_1").press("Set", points="2")
-    assert "1 mark changed since your download" in instructor.get("return").text
+    assert "1 mark changed since your download Ada" in instructor.get("return").text
 
 
 def test_on_another_platform_the_table_returns_the_marks(page):

@@ -22,11 +22,20 @@ function pressKey(event) {
   else target.click();
 }
 
-/** Enter in a comment must not press the form's first button, unless points were typed for it. */
+/** Enter in a comment decides nothing, unless points were typed. It saves one student's comment. */
 function leaveComment(event) {
   if (event.key !== "Enter" || !event.target.matches("[data-leaves]") || event.target.form.points.value) return;
   event.preventDefault();
-  event.target.blur();
+  const field = event.target;
+  field.blur();
+  if (field.value !== field.defaultValue) all("button[value=comment]", field.form)[0]?.click();
+}
+
+/** Enter in the search opens the student, once only one is left. */
+function openOnlyMatch(event) {
+  if (event.key !== "Enter" || !event.target.matches("[type=search]")) return;
+  const rows = all(".sortable tbody tr:not([hidden])");
+  if (rows.length === 1) all("th a", rows[0])[0]?.click();
 }
 
 function acceptDrops() {
@@ -160,6 +169,7 @@ function click(event) {
 }
 
 addEventListener("keydown", leaveComment);
+addEventListener("keydown", openOnlyMatch);
 addEventListener("keydown", pressKey);
 addEventListener("click", click);
 addEventListener("input", ({ target }) => {
