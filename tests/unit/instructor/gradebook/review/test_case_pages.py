@@ -85,7 +85,7 @@ def test_each_decision_leads_to_the_next_case_and_can_be_undone(page, directory)
 
 def test_the_last_decision_can_be_undone_from_any_later_page(page, directory):
     instructor = page(disputed("ada"), disputed("bo")).student("ada").press("saved mark")
-    assert "Last saved: Decided ada" in text(instructor.get("late").page.find(".//header"))
+    assert "Last action: Decided ada" in text(instructor.get("late").page.find(".//header"))
     assert texts(instructor.press("Undo").page, ".//h1") == ["ada"]
     assert marks(directory) == {"ada": None, "bo": None}
     assert "Undo" not in instructor.get("late").html
