@@ -58,7 +58,7 @@ def pid_is_right(world):
     return expect(pid == 1, expected="the PID in the container", found=pid)
 
 
-# A hidden check counts in the grader. `labkit exercise release` removes it for students.
+# A hidden check counts in the grader. Students do not get it.
 @check(title="the worker uses busybox", points=1, hidden=True)
 def uses_busybox(world):
     image = world.container("worker").image

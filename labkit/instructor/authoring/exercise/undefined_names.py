@@ -36,8 +36,8 @@ def undefined_names(path: Path) -> Iterator[str]:
             sentences.setdefault(node.id, _sentence(path, node, node.id, defined))
     for node in _world_attributes(tree):
         if node.attr not in (members := _members_of_world()):
-            name = f"world.{node.attr}"
-            sentences.setdefault(name, _sentence(path, node, name, {f"world.{m}" for m in members}))
+            sentence = _sentence(path, node, node.attr, members, prefix="world.")
+            sentences.setdefault(f"world.{node.attr}", sentence)
     yield from sentences.values()
 
 
@@ -62,6 +62,7 @@ def _members_of_world() -> set[str]:
     return set(dir(World(BoundedHttpClient(socket.socket))))  # it never connects
 
 
-def _sentence(path: Path, node: ast.expr, name: str, known: set[str]) -> str:
-    similar = "".join(f"; did you mean {match}?" for match in get_close_matches(name, known, 1))
-    return f"{path.name}, line {node.lineno}: {name} is not defined{similar}"
+def _sentence(path: Path, node: ast.expr, name: str, known: set[str], prefix: str = "") -> str:
+    # The prefix is not compared, as it would make any two names look alike.
+    similar = "".join(f"; did you mean {prefix}{m}?" for m in get_close_matches(name, known, 1))
+    return f"{path.name}, line {node.lineno}: {prefix}{name} is not defined{similar}"

@@ -140,6 +140,12 @@ def test_publish_refuses_a_misspelt_name(room, old, new, message):
     assert not Path("../out").exists()
 
 
+def test_no_member_of_world_is_suggested_for_the_prefix_alone(tmp_path):
+    (tmp_path / "checks.py").write_text("check = id\n@check(1)\ndef f(world): world.quiz()")
+    [sentence] = undefined_names(tmp_path / "checks.py")
+    assert sentence.endswith("world.quiz is not defined")
+
+
 def test_no_defined_name_is_refused(tmp_path):
     (tmp_path / "checks.py").write_bytes(
         b"\xef\xbb\xbfimport os.path\r\nclass A:\r\n    size = 1\r\n    twice = size * 2\r\n"
