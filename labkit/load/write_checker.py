@@ -9,6 +9,7 @@ from collections import Counter, defaultdict
 from dataclasses import asdict, replace
 from typing import cast
 
+from labkit.load.caches import doubt_about_reads, possible_caches
 from labkit.load.process import child
 from labkit.load.reader import ReadJob, ReadResult
 from labkit.load.record import LoadRecord
@@ -91,6 +92,11 @@ class WriteChecker:
         own = [write for write in writes if record.phase_at(write.sent_at) == phase]
         if not any(write.id in result.absent for write in own):
             result.absent |= dict.fromkeys(result.rejected, State.INCOMPATIBLE)
+        if doubt := doubt_about_reads(self._record):
+            doubted = {item.id for item in writes if item.sent_at < doubt.until}
+            if doubted := doubted - result.absent.keys():
+                result.absent |= dict.fromkeys(doubted, State.UNREAD)
+                result.problem, result.hint, skipped = doubt.problem, doubt.hint, skipped - doubted
         is_first = not record.read_backs or self._unreadable
         self._unreadable, self._hint = None, result.hint
         if result.is_final or (is_first and not result.is_controlled):
@@ -159,6 +165,8 @@ class WriteChecker:
         gaps = ["a real power cut, which also loses what a store has written without fsync"]
         if not any(item.is_after_replacement for item in self._writes.read_backs):
             gaps.append("whether a cache has answered the reads, as no server was replaced")
+        elif caches := possible_caches(self._record):
+            gaps.append(f"whether a cache in {' or '.join(caches)} has answered the reads")
         if not self._job.scenario.until:
             gaps.append("work that follows a write, as the read has no `until`")
         return gaps
