@@ -173,5 +173,12 @@ MILESTONES = (
         _PIPELINE,
         added_after={release.uses_registry: "0.10.0"},
     ),
-    Milestone(14, "26", "What it survives", survival.shipped_trial, _SHIPPED, (survival.survives,)),
+    Milestone(
+        14,
+        "26",
+        "What it survives",
+        survival.shipped_trial,
+        _SHIPPED,
+        (survival.survives, survival.outlasts_outage),
+    ),
 )

@@ -57,9 +57,11 @@ def _requests(trial: Trial) -> list[str]:
     return ["--path", trial.app.health, *(["--rate", f"{rate:g}"] if rate else [])]
 
 
-@requirement("It survives a crash and the replacement of each part, without losing {a_write}")
+@requirement(
+    "It survives a crash and the replacement of each part, without losing {a_write}", is_gate=True
+)
 def survives(trial: Trial) -> Iterator[Verdict]:
-    arguments = [*_subject(trial), "--disturb", "crash,delete,outage"]
+    arguments = [*_subject(trial), "--disturb", "crash,delete"]
     if not trial.app.is_poll:
         yield expect_passed(disturb(trial, [*arguments, *_requests(trial)]))
         return
@@ -74,3 +76,16 @@ def survives(trial: Trial) -> Iterator[Verdict]:
         hint="Redis must write each vote to its volume before it answers: see `--appendonly`.",
     )
     yield expect_passed(load)
+
+
+@requirement("Its probes and clients outlast an outage of each dependency", added_after="0.11.0")
+def outlasts_outage(trial: Trial) -> Verdict | bool:
+    arguments = [*_subject(trial), "--disturb", "outage"]
+    if trial.app.is_poll:
+        votes = Votes(trial)
+        arguments += ["-d", votes.form(votes.totals()), "--rate", "10"]
+    else:
+        arguments += _requests(trial)
+    load = disturb(trial, arguments)
+    has_dependency = any(not result["skipped"] for result in load["disturbances"])
+    return expect_passed(load) if has_dependency else True

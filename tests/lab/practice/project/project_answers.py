@@ -354,6 +354,10 @@ WRONG = (
     Answer(14, "snapshots", (
         ("chart/templates/redis.yaml", ', --appendonly, "yes", --appendfsync, always', ""),
     ), ("It survives",), shows="confirmed votes"),
+    Answer(14, "liveness-needs-redis", (
+        ("chart/templates/web.yaml", "tcpSocket:\n              port: 5000\n          life",
+         "httpGet: {path: /healthz, port: 5000}\n            periodSeconds: 2\n          life"),
+    ), ("outlast an outage",), shows="livenessProbe"),
     Answer(14, "no-redis", (("chart/templates/redis.yaml", "", ""),), ("files describe",)),
     Answer(14, "other-port", ((_VALUES, "targetPort: 5000", "targetPort: 50"),), ("It starts",)),
 )  # fmt: skip

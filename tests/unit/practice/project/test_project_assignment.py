@@ -125,6 +125,14 @@ def test_work_of_the_last_release_is_marked_on_as_many_goals_as_before(number, c
     assert [verdict.passed for verdict in judge_milestone(world, number)] == [True] * count
 
 
+@pytest.mark.parametrize(("release", "passed"), [("0.11.0", [True]), ("", [True, False])])
+def test_an_outage_costs_only_later_work_the_last_milestone(release, passed) -> None:
+    *earlier, outage = titles_of(MILESTONES[13])
+    world = World(Mock(), answers={"findings": dict.fromkeys(earlier, "") | {outage: "no"}})
+    world.release = release
+    assert [verdict.passed for verdict in judge_milestone(world, 14)] == passed
+
+
 def test_titles_with_other_names_earn_the_same_points(exercise: Exercise) -> None:
     findings = {"api builds": "", "api drains": "", "api rolls out": "no"}
     names = dict(zip(findings, ("builds", "survives_deletion", "rolls_out"), strict=True))
