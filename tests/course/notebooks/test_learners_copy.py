@@ -7,6 +7,7 @@ import pytest
 
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.records.course.course_directory import course_files
+from labkit.records.course.exercise_source import read_exercise_notebook
 from labkit.records.course.markup import source_of
 from tests.course.conftest import need_images, with_tiers
 from tests.support.learners.kernel import Kernel
@@ -73,8 +74,8 @@ def test_a_part_starts_although_the_chapter_selected_a_node_that_is_gone(kernel,
 
 @pytest.mark.clean_home
 def test_the_setup_of_exercise_07_keeps_finished_work(lab, kernel):
-    path = course_files() / "exercises/07-volumes/solution.ipynb"
-    [setup] = [source for source in cells(path.parent, path.stem) if "exercise=07" in source]
+    given = read_exercise_notebook(course_files() / "exercises/07-volumes").code
+    [setup] = [cell.source for cell in given if "exercise=07" in cell.source]
     kernel.run("%load_ext labkit\nseed = 0")
     kernel.run("%docker create --name ledger -v ledger-data:/var/ledger busybox")
     assert kernel.run(setup).text.strip() == ""
