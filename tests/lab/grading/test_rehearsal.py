@@ -103,7 +103,7 @@ def test_a_release_is_rehearsed_with_the_work_in_its_own_notebook(
     monkeypatch.setenv("LABKIT_HOME", str(short_tmp / "home"))
     monkeypatch.setenv("LABKIT_RUN", str(short_tmp / "run"))
     source = answers_exercise.folder
-    (source / "exercise.toml").write_text('editable = [".pets"]' + tiny.SETTINGS)
+    (source / "exercise.toml").write_text('files = [".pets"]\neditable = [".pets"]' + tiny.SETTINGS)
     (source / ".pets").write_text("cat")
     handout = release_exercise(Exercise.load(source), short_tmp / "release")
     if not has_original:
