@@ -10,6 +10,7 @@ from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import slug
 from labkit.instructor.gradebook.comparison_cache import save_comparison
 from labkit.instructor.gradebook.exports.stale import withdraw_stale_exports
+from labkit.instructor.gradebook.exports.upgrade import remove_review_page
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.marks.grade import Grade
 from labkit.instructor.gradebook.pages.class_report import render_class_report
@@ -73,7 +74,7 @@ class Publisher:
             book = Gradebook(out, directory.title, files)
             self._write_reports(book, files, grades)
             table, spreadsheet = book.write_tables(grades)[0], book.write_spreadsheet(grades)
-            files.remove(out / "review.html")  # an earlier labkit's, with the marks of that time
+            remove_review_page(directory, files)
             report = None
             if grades:
                 exercise = GradedExercise(directory.title, grades, directory.progress())

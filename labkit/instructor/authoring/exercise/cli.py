@@ -76,7 +76,7 @@ TABLE = Tree(
         Command(
             "convert",
             "[OPTIONS] DIR",
-            "Join the two notebooks of an earlier labkit's exercise into one source\n\nThe other "
+            "Join an exercise's two notebooks into one source, solution.ipynb\n\nThe other "
             "commands do this themselves, unless the texts of the two disagree.",
             "cli:convert",
             operands=(1, 1),

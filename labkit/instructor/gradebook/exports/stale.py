@@ -2,19 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
-from datetime import datetime
 from pathlib import Path
 
 from labkit.base.files.written_files import WrittenFiles
+from labkit.instructor.gradebook.exports.upgrade import unrecorded_exports
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.marks.grade import ABSENT, Grade
-from labkit.instructor.gradebook.marks.marking import Marks
 from labkit.instructor.gradebook.record.facts import Exported
-from labkit.instructor.gradebook.record.record import Record
-
-_KINDS = {"*.filled.csv": "sheet", "feedback.zip": "feedback", "results.json": "gradescope"}
 
 
 def exported_files(folder: Path) -> WrittenFiles:
@@ -34,26 +30,12 @@ def changed_since(export: Exported, grades: Sequence[Grade]) -> list[str]:
     return [name for name, points in export.marks.items() if not holds(now.get(name), points)]
 
 
-def _unrecorded_exports(directory: GradeDirectory) -> Iterator[Exported]:
-    """Yield a fact for each export of an earlier release, with the marks of its time."""
-    record = directory.record
-    unrecorded = exported_files(directory.path).names() - {fact.file for fact in record.exports}
-    for pattern, kind in _KINDS.items():
-        for path in directory.path.glob(pattern):
-            if path.name in unrecorded and record.facts:
-                times = [datetime.fromisoformat(fact.at).timestamp() for fact in record.facts]
-                written = max(path.stat().st_mtime, times[0])
-                then = Marks(Record(record.facts[: sum(time <= written for time in times)]))
-                final = (row for row in then.grades() if row.final_score is not None)
-                yield Exported(kind, {row.student: row.score for row in final}, [], path.name)
-
-
 def withdraw_stale_exports(directory: GradeDirectory) -> list[str]:
     """Delete the exports in a directory that have a changed mark, and return what to tell."""
     notes = []
     with directory.reading():
         with suppress(OSError):  # the next change tries again
-            if unrecorded := list(_unrecorded_exports(directory)):
+            if unrecorded := list(unrecorded_exports(directory, exported_files(directory.path))):
                 directory.add(*unrecorded)
         exports = {fact.file: fact for fact in directory.record.exports if fact.file}
         present = {name: f for name, f in exports.items() if (directory.path / name).exists()}

@@ -18,7 +18,6 @@ from labkit.instructor.gradebook.record.facts import (
     Action,
     Basis,
     Decision,
-    Replay,
     Reversal,
     UploadChoice,
 )
@@ -50,23 +49,6 @@ class Standing:
     @property
     def has_decisions(self) -> bool:
         return self.last is not None or self.commented is not None
-
-    def with_upgraded_reasons(self, replays: Sequence[Replay]) -> Standing:
-        """Let a decision from 0.10.0 or earlier settle the same reason in a later replay.
-
-        Those releases kept a reason's words, and none of the facts that make its `key` today.
-        """
-        if not self.seen or not replays[1:]:
-            return self
-        work = replays[-1].work
-        decided = {
-            reason.partition("; ")[0]
-            for replay in replays[:-1]
-            for reason in replay.result.review
-            if not reason.facts and (work, reason.key) in self.seen
-        }
-        same = (r for r in replays[-1].result.review if r.partition("; ")[0] in decided)
-        return replace(self, seen=self.seen | {(work, reason.key) for reason in same})
 
     def points_for(self, work: str) -> float | None:
         """Return the points that the instructor gave, if they were for this work."""

@@ -30,6 +30,7 @@ from labkit.instructor.gradebook.marks.grade import ABSENT, FAILED, MARKED, Grad
 from labkit.instructor.gradebook.marks.lateness import Lateness, late_reasons, penalty
 from labkit.instructor.gradebook.marks.platform import Timeline
 from labkit.instructor.gradebook.marks.students import Student, Uploader, list_students
+from labkit.instructor.gradebook.marks.upgrade_reasons import with_upgraded_reasons
 from labkit.instructor.gradebook.marks.written import with_mark
 from labkit.instructor.gradebook.policy import Terms
 from labkit.instructor.gradebook.record.facts import (
@@ -158,7 +159,7 @@ def grade(student: Student, record: Record, state: ClassState) -> Grade | None:
         choice = choose(work, student, record, decided)
         if choice is None:
             return None
-        decided = decided.with_upgraded_reasons(choice.counted.replays)
+        decided = with_upgraded_reasons(decided, choice.counted.replays)
         row = _replayed_grade(student, work, choice, record, decided)
         row = _with_reasons(row, *state.comparison.doubts.get(student.uploader, ()))
         late, terms, floor = choice.counted.late, work.terms, choice.floor

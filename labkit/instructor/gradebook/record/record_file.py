@@ -90,7 +90,7 @@ class RecordFile:
         lines = [numbered] if self._read_bytes else [{"version": _VERSION}, numbered]
         data = "".join(json.dumps(line) + "\n" for line in lines).encode()
         if self._version < _VERSION:
-            # An earlier release would take the newer kinds of facts for damage.
+            # A reader of the file's version would take the newer kinds of facts for damage.
             with self.path.open("r+b") as file:
                 header = file.readline().replace(b"%d" % self._version, b"%d" % _VERSION)
                 os.pwrite(file.fileno(), header, 0)

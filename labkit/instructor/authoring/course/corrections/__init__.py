@@ -11,5 +11,5 @@ upgrade there are three versions, and the base shows which side has changed what
 labkit's version then becomes the base, so a correction is offered only once.
 
 `lesson_copy` reads the three versions, `three_way` merges a file, and `transaction` writes the
-result. `upgrade_base` finds the base of a copy that an earlier release made without recording one.
+result. `upgrade_base` finds the base of a copy that has no recorded one.
 """
