@@ -25,6 +25,7 @@ from labkit.records.course.editions import Editions
 from labkit.records.course.judged_by import JudgedBy, notebook_records, with_record
 from labkit.records.course.notebook_file import parse_notebook
 from tests.lab.grading import tiny
+from tests.support.exercises import untouched
 from tests.unit.grading.results import replayed
 from tests.unit.instructor.authoring.test_own_course import change
 from tests.unit.instructor.gradebook.records import save
@@ -113,9 +114,9 @@ def editions(classroom):
         document["cells"].append(tiny.cell(f"%lab begin {tiny.NAME}"))
         path.write_text(json.dumps(document))
     for name in ("spring", "autumn"):
-        notebooks.append((classroom.exercise / NOTEBOOK).read_bytes())
+        notebooks.append(untouched(classroom.exercise))
         assert classroom.labkit("exercise", "edition", classroom.exercise, name) == 0
-    return [*notebooks, (classroom.exercise / NOTEBOOK).read_bytes()]
+    return [*notebooks, untouched(classroom.exercise)]
 
 
 def test_an_edit_of_the_setup_cell_does_not_change_the_edition(classroom, editions):

@@ -73,7 +73,9 @@ def test_only_labkits_own_course_tells_someone_who_knows_docker_where_to_begin(c
     assert "know Docker" not in start_page(course)
     [advice] = [line for line in start_page(builtin_course()).splitlines() if "know Docker" in line]
     targets = re.findall(r"\]\((.+?)\)", advice)
-    assert [(builtin_course() / target).is_file() for target in targets] == [True] * 3
+    exercise, *others = (builtin_course() / target for target in targets)
+    assert exercise.stem == exercise.parent.name  # a copy has it, generated from the solution
+    assert [path.is_file() for path in (exercise.with_stem("solution"), *others)] == [True] * 3
     assert f"*{load_course(builtin_course()).routes['short'].title}*" in advice
 
 
