@@ -27,6 +27,8 @@ def test_the_files_mark_is_out_of_date_after_a_correction(browser):
         with Learner(browser, lab, f"exercises/{NAME}/{NAME}.ipynb") as student:
             student.show_panel()
             student.see("You finished this exercise")
+            # A reload during the start of a kernel makes the widget manager throw.
+            student.wait_for_notebook(f"exercises/{NAME}/{NAME}.ipynb")
             with (source / "checks.py").open("a") as file:
                 file.write("LIMIT = 1\n")
             student.page.reload()
