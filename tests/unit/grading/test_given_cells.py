@@ -62,8 +62,13 @@ def test_a_given_cell_that_was_moved_above_a_task_is_reported():
     assert "moved" in restore_given_cells(Notebook((SCENE, WORK), {}), [edition])[1][0]
 
 
-@pytest.mark.parametrize("name", EDITIONS)
-@pytest.mark.long
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param(name, marks=pytest.mark.long if name == "07-volumes" else pytest.mark.release)
+        for name in EDITIONS
+    ],
+)
 def test_work_on_an_earlier_edition_is_graded_unchanged(tmp_path, name):
     for edition in EDITIONS[name]:
         assert_is_graded_unchanged(tmp_path, name, edition)

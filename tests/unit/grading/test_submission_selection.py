@@ -138,6 +138,7 @@ def test_a_learners_copy_of_the_course_can_be_handed_in(tmp_path: Path, folder: 
     assert b"mine = 1" in only(tmp_path, exercise).data
 
 
+@pytest.mark.release
 def test_a_clone_of_everything_can_be_handed_in(tmp_path: Path, exercise: Exercise) -> None:
     for part in ("notebooks", "exercises"):
         shutil.copytree(course_files() / part, tmp_path / "ann" / "labkit" / part)

@@ -73,6 +73,7 @@ def test_everything_that_a_release_wrote_can_be_imported(version, tmp_path):
             assert run_checks_file(path).chapter
 
 
+@pytest.mark.release
 def test_the_digests_that_are_stored_with_marks_do_not_depend_on_the_imports(tmp_path):
     paths = files_of("0.10.0", tmp_path)
     stored = json.loads(run_release(tmp_path, "-c", FINGERPRINTS))
@@ -91,6 +92,7 @@ def test_the_digests_that_are_stored_with_marks_do_not_depend_on_the_imports(tmp
 
 
 @pytest.mark.parametrize("is_edited", [False, True])
+@pytest.mark.release
 def test_a_copy_is_not_told_of_a_moved_import(is_edited, tmp_path, monkeypatch):
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
     folder = copy_course(tmp_path / "copy").folder
