@@ -345,27 +345,35 @@ def test_a_published_port_answers_on_every_node_and_on_this_machine(cluster: Clu
     until(lambda: holder not in port_holder("tcp", int(port)))
 
 
-def test_a_port_that_the_machine_refuses_is_reported_at_once(cluster: Cluster, tmp_path) -> None:
+def test_a_port_on_which_another_program_answers_is_refused(cluster: Cluster, tmp_path) -> None:
     def docker(*args: str) -> str:
         return cluster.at("manager-2", *args)
 
-    with create_server(("127.0.0.1", 0)) as other_program:
-        port = other_program.getsockname()[1]
-        warning = f"port {port}/tcp on this machine is in use"
-        options = ("-d", "--name=busy", "--replicas=0", f"--publish={port}:80")
-        assert warning in docker("service", "create", *options, "busybox")
-        assert warning not in docker("service", "update", "-d", "--publish-rm=80", "busy")
-        assert warning in docker("service", "rollback", "-d", "busy")
-        docker("service", "rm", "busy")
+    def refusal(*args: str) -> str:
+        host = f"--host=unix://{cluster.lab.paths.run}/nodes/manager-2/docker.sock"
+        argv = [sys.executable, "-m", "labkit.cli", "docker", host, *args]
+        result = subprocess.run(argv, env=cluster.lab.env, capture_output=True, check=False)
+        assert result.returncode
+        return result.stderr.decode()
+
+    with create_server(("127.0.0.1", 0)) as probe:
+        port = probe.getsockname()[1]
+    options = ("-d", "--replicas=0", f"--publish={port}:80", "busybox")
+    docker("service", "create", "--name=busy", *options)
+    until(lambda: port_holder("tcp", port))
+    docker("service", "update", "-d", "--publish-rm=80", "busy")
+    until(lambda: not port_holder("tcp", port))
+    with create_server(("127.0.0.1", port)):
+        reason = f"(pid {os.getpid()}) uses it on this machine"
+        assert reason in refusal("service", "create", "--name=other", *options)
         stack = tmp_path / "stack.yml"
         service = f"image: busybox, ports: ['{port}:80'], deploy: {{replicas: 0}}"
         stack.write_text(f"services: {{web: {{{service}}}}}")
-        # Docker's own `stack deploy` drops the warnings about a new service.
-        host = f"--host=unix://{cluster.lab.paths.run}/nodes/manager-2/docker.sock"
-        deploy = ["docker", host, "stack", "deploy", "-d", "-c", str(stack), "busy"]
-        argv = [sys.executable, "-m", "labkit.cli", *deploy]
-        result = subprocess.run(argv, env=cluster.lab.env, capture_output=True, check=True)
-        assert warning in result.stderr.decode()
+        assert reason in refusal("stack", "deploy", "-d", "-c", str(stack), "busy")
+        # The way back from a bad release stays open.
+        warning = f"port {port}/tcp on this machine is in use"
+        assert warning in docker("service", "rollback", "-d", "busy")
+        docker("service", "rm", "busy")
         docker("stack", "rm", "busy")
 
 
