@@ -69,6 +69,7 @@ LINES = {
     "load --disturb all --host a.test --json absent": 1,
     "load --request PUT --data a={{id}} --header A:b --read / --read-timeout 1 absent": 1,
     "load --disturb crash --aim all compose/absent": 1,
+    "load --scenario absent.toml --release shop:1,shop:2 absent": None,
     "capture --packets 1 --seconds 0.1 --write a.pcap --all-hops --overlay absent": 1,
     "grade --force --jobs 1 --kernel machine --resume --no-resume --out out --seed 1 "
     "--submissions . --timeout 1 absent": None,
@@ -83,6 +84,10 @@ LINES = {
     "gradebook mark --clear --comment text absent ann": None,
     "gradebook fill --column 1 --output filled.csv --zero-missing absent absent": None,
     "gradebook fill --replace absent absent": None,
+    "gradebook policy --deducted-by labkit --dry-run --grace-minutes 1 --max-percent 50 "
+    "--percent-of earned --percent-per-day 10 --zero-after-days 7 absent": None,
+    "gradebook adjust --bonus 1 --days-late 1 --dry-run --extension 1 --upload 1 --waive "
+    "absent ann": None,
     "gradebook review --port 0 absent": None,
     "gradebook feedback --output feedback.zip absent": None,
     "gradebook gradescope --output results.json absent": None,
