@@ -7,7 +7,7 @@ does not run yet stays for the next time.
 from __future__ import annotations
 
 import time
-from contextlib import closing, suppress
+from contextlib import closing
 
 from labkit.base.errors import LabkitError
 from labkit.base.lab.paths import LabPaths
@@ -48,5 +48,7 @@ def undo_leftovers(paths: LabPaths) -> None:
 
 
 if __name__ == "__main__":
-    with suppress(LabkitError):
+    try:
         undo_leftovers(Selection.from_environment().paths)  # noqa: TID251 - an entrance
+    except LabkitError as error:  # the daemon logs this, and tries again at the next start
+        print(f"cannot restore what a load run has left changed: {error.message}")
