@@ -8,7 +8,7 @@
     write = 'POST /orders {"item": "{{id}}"}'
     read = "/orders/{{response.id}}"
 
-notebooks/project.md lists every key. A project without the file is the course's poll.
+docs/applications.md lists every key.
 """
 
 from __future__ import annotations
@@ -31,6 +31,8 @@ from labkit.load.scenario_table import ScenarioTable, parse_rate, parse_scenario
 
 FILE = "labkit.toml"
 _NAME = re.compile(r"[a-z0-9]([a-z0-9_.-]{0,61}[a-z0-9])?")
+_SERVICE_NAME = re.compile(_NAME.pattern, re.IGNORECASE | re.ASCII)
+POLL_REQUIREMENTS = "poll"
 EXAMPLES = {
     "image": '"orders"',
     "service": '"api"',
@@ -38,13 +40,16 @@ EXAMPLES = {
     "health": '"/healthz"',
     "entry": '"proxy"',
     "store": '"db", ["db", "queue"] or "/data"',
+    "standalone": "true",
     **scenario_table.EXAMPLES,
     "builds": '{orders = "api", proxy = {context = ".", dockerfile = "proxy/Dockerfile"}}',
+    "compose": '"deploy/compose.yaml"',
     "manifests": '"deploy/overlays/dev"',
     "chart": '"charts/orders"',
     "values": '["charts/orders/values-dev.yaml"]',
     "namespace": '"orders"',
     "secrets": '{db = ".env"}',
+    "requirements": f'"{POLL_REQUIREMENTS}"',
 }
 
 
@@ -74,19 +79,20 @@ class Application:
     """The services that keep its data."""
     data_directory: str = ""
     """Where `service` keeps data itself."""
+    standalone: bool = False
+    """Whether the image also works without its stores."""
     requests: ScenarioTable = field(default_factory=ScenarioTable, repr=False)
     """The keys that describe its requests, with the lines of the files that `headers` names."""
+    compose: tuple[str, ...] = ()
+    """The Compose files, unless Compose itself finds them in the project's directory."""
     manifests: tuple[str, ...] = ("k8s",)
     chart: str = "chart"
     values: tuple[str, ...] = ()
     namespace: str = ""
     secrets: Mapping[str, str] = field(default_factory=dict)
     """For each Secret that is not in the manifests, the file of its variables."""
-
-    @property
-    def is_poll(self) -> bool:
-        """Whether it is the course's poll, of which the milestones know more than a file tells."""
-        return self is POLL
+    requirements: str = ""
+    """The name of a set of further requirements, such as those on the course's poll."""
 
     @property
     def scenario(self) -> Scenario | None:
@@ -102,18 +108,6 @@ class Application:
         return LoadBody(path=self.health)
 
 
-POLL = Application(
-    image="poll",
-    service="web",
-    port=5000,
-    health="/healthz",
-    entry="web",
-    builds={"poll": Build()},
-    stores=("redis",),
-    data_directory="/data",
-)
-
-
 def described_directory(start: Path) -> Path | None:
     """Return the directory around `start` that has the file, without leaving a repository."""
     for directory in (start, *start.parents):
@@ -127,8 +121,10 @@ def described_directory(start: Path) -> Path | None:
 def read_application(directory: Path) -> Application:
     """Return the application of a project. Raises InvalidParameter."""
     if not (directory / FILE).exists():
-        return POLL
-    return _parse(_read_table(directory / FILE), directory)
+        raise InvalidParameter(
+            f"there is no {FILE} in {directory}", hint="`labkit project start` writes it"
+        )
+    return parse_application(_read_table(directory / FILE), directory)
 
 
 def read_requests(path: Path) -> ScenarioTable:
@@ -166,7 +162,8 @@ def _toml_hint(text: str, error: str) -> str:
     return "put each text in quotation marks"
 
 
-def _parse(table: dict[str, Any], directory: Path) -> Application:
+def parse_application(table: dict[str, Any], directory: Path) -> Application:
+    """Return the application that the keys of a file describe. Raises InvalidParameter."""
     for key in ("image", "service", "port", "health"):
         if key not in table:
             raise _invalid(key, "is missing")
@@ -180,19 +177,23 @@ def _parse(table: dict[str, Any], directory: Path) -> Application:
     if len(directories) > 1:
         raise _invalid("store", "can have only one directory")
     requests = _requests(table, directory / FILE)
-    if places and "write" not in requests:
-        raise _invalid("write", "is missing, and without it no check can tell if data survives")
+    if not isinstance(table.get("standalone", False), bool):
+        raise _invalid("standalone", "must be true or false")
+    if table.get("requirements", POLL_REQUIREMENTS) != POLL_REQUIREMENTS:
+        raise _invalid("requirements", "can only name those of the course's poll")
     builds = {_image(name, "builds"): _build(value) for name, value in _table(table, "builds")}
     return Application(
         image=image,
-        service=_name(table["service"], "service"),
+        service=_service_name(table["service"], "service"),
         port=table["port"],
         health=table["health"],
-        entry=_name(table.get("entry", table["service"]), "entry"),
+        entry=_service_name(table.get("entry", table["service"]), "entry"),
         builds=builds if image in builds else {image: Build(), **builds},
-        stores=tuple(_name(place, "store") for place in places if place not in directories),
+        stores=tuple(_service_name(place, "store") for place in places if place not in directories),
         data_directory="".join(directories),
+        standalone=table.get("standalone", False),
         requests=requests,
+        compose=_paths(table.get("compose", []), "compose"),
         manifests=_paths(table.get("manifests", "k8s"), "manifests") or Application.manifests,
         chart=_path(table.get("chart", Application.chart), "chart"),
         values=_paths(table.get("values", []), "values"),
@@ -201,6 +202,7 @@ def _parse(table: dict[str, Any], directory: Path) -> Application:
             _name(name, "secrets"): _path(path, "secrets")
             for name, path in _table(table, "secrets")
         },
+        requirements=table.get("requirements", ""),
     )
 
 
@@ -266,6 +268,12 @@ def _table(table: dict[str, Any], key: str) -> list[tuple[str, object]]:
 def _name(value: object, key: str) -> str:
     if not _NAME.fullmatch(_text(value, key)):
         raise _invalid(key, f"must be a name of lowercase letters, digits and -, not {value!r}")
+    return str(value)
+
+
+def _service_name(value: object, key: str) -> str:
+    if not _SERVICE_NAME.fullmatch(_text(value, key)):
+        raise _invalid(key, f"must be a name of letters, digits and -, not {value!r}")
     return str(value)
 
 

@@ -14,14 +14,13 @@ jobs:
   release:
     runs-on: ubuntu-latest  # it has docker, kubectl and helm
     timeout-minutes: 20
-    env:
-      REGISTRY: ${{ vars.REGISTRY }}
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - name: Log in to the registry and the cluster
         env:
+          REGISTRY: ${{ vars.REGISTRY }}
           REGISTRY_USER: ${{ vars.REGISTRY_USER }}
           REGISTRY_TOKEN: ${{ secrets.REGISTRY_TOKEN }}
           KUBECONFIG_TEXT: ${{ secrets.KUBECONFIG }}
@@ -30,4 +29,6 @@ jobs:
           umask 077
           printenv KUBECONFIG_TEXT > "$RUNNER_TEMP/kubeconfig"
           echo "KUBECONFIG=$RUNNER_TEMP/kubeconfig" >> "$GITHUB_ENV"
+          # An account's name may have capitals, but an image's must be in lower case.
+          echo "REGISTRY=${REGISTRY,,}" >> "$GITHUB_ENV"
       - run: chmod +x release.sh && ./release.sh

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import secrets
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 
@@ -12,14 +11,13 @@ from labkit.base.errors import LabkitError
 from labkit.base.files.text_files import read_text
 from labkit.base.files.yaml_loader import load_documents
 from labkit.base.types import JsonDict
-from labkit.lessons.checks.checks import Verdict, eventually, expect
+from labkit.lessons.checks.checks import Verdict, expect
 from labkit.lessons.checks.state.commands import recording
-from labkit.practice.project.kubernetes import ChartTrial, helm
+from labkit.practice.project.kubernetes import ChartTrial
 from labkit.practice.project.manifests import images_of, replicas_of
-from labkit.practice.project.requirement import file_requirement, requirement
+from labkit.practice.project.requirement import file_requirement
 from labkit.practice.project.runner import Unmet
 from labkit.practice.project.service_checks import require_shared_data
-from labkit.practice.project.trial import START_S
 
 _REPLICAS, _TAG = 7, "2.0.7"
 """Values that no chart has by chance."""
@@ -31,45 +29,11 @@ def has_chart(trial: ChartTrial) -> bool:
     return True
 
 
-def _workload_with(trial: ChartTrial, setting: str) -> JsonDict:
+def workload_with(trial: ChartTrial, setting: str) -> JsonDict:
     """Return the workload of the application's service, as `--set SETTING` makes it."""
     variant = ChartTrial(trial.directory, trial.app)
     variant.adopt(trial.rendered("--set", setting))
     return variant.workloads[trial.app.service]
-
-
-@file_requirement("The value `replicas` sets the number of Pods of web", only="poll")
-def has_replicas_value(trial: ChartTrial) -> Verdict:
-    count = replicas_of(_workload_with(trial, f"replicas={_REPLICAS}"))
-    expected, hint = f"replicas: {_REPLICAS}", "Use {{ .Values.replicas }}."
-    return expect(count == _REPLICAS, expected=expected, found=count, hint=hint)
-
-
-@requirement("The value `greeting` sets the page's heading", only="poll")
-def has_greeting_value(trial: ChartTrial) -> Verdict:
-    greeting = f"Hello-{secrets.token_hex(2)}"
-    trial.run(trial.helm_line("upgrade", "--set", f"greeting={greeting}"), program=helm())
-
-    def is_shown() -> Verdict:
-        hint = "Pass it in the variable GREETING. Pods are replaced only if their template changes."
-        if any(container.env.get("GREETING") == greeting for container in trial.containers("web")):
-            hint = "The application must show the variable GREETING on its page."
-        expected = f"{greeting} on the page"
-        return expect(greeting in trial.page(), expected=expected, found="it is not", hint=hint)
-
-    # The first new Pod may show it. Only the end of the rollout proves that none will.
-    if verdict := eventually(is_shown, START_S / 6):
-        return verdict
-    trial.wait_for_rollout("web")
-    return eventually(is_shown, START_S / 6)
-
-
-@file_requirement("The value `image` sets the image of web", only="poll")
-def has_image_value(trial: ChartTrial) -> Verdict:
-    image = "registry.example/poll:2"
-    images = images_of(_workload_with(trial, f"image={image}"))
-    hint = "Use {{ .Values.image }} for the whole name, with its tag."
-    return expect(image in images, expected=image, found=", ".join(images), hint=hint)
 
 
 def _leaves(values: object, prefix: str = "") -> Iterator[tuple[str, object]]:
@@ -93,12 +57,12 @@ def _values(trial: ChartTrial) -> dict[str, object]:
 def _has_effect(trial: ChartTrial, setting: str, holds: Callable[[JsonDict], bool]) -> bool:
     try:
         with recording():
-            return holds(_workload_with(trial, setting))
+            return holds(workload_with(trial, setting))
     except Unmet:  # that value is for something else, and the chart refuses this one
         return False
 
 
-@file_requirement("A value sets the number of Pods of {service}", only="own")
+@file_requirement("A value sets the number of Pods of {service}")
 def can_set_replicas(trial: ChartTrial) -> Verdict:
     require_shared_data(trial)
     count = replicas_of(trial.workloads[trial.app.service])
@@ -114,7 +78,7 @@ def can_set_replicas(trial: ChartTrial) -> Verdict:
     )
 
 
-@file_requirement("A value sets the version of the image of {service}", only="own")
+@file_requirement("A value sets the version of the image of {service}")
 def can_set_image(trial: ChartTrial) -> Verdict:
     images = images_of(trial.workloads[trial.app.service])
     settings = [f"image={trial.app.image}:{_TAG}", f"image.tag={_TAG}"]

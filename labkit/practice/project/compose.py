@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import shlex
 from collections import defaultdict
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -16,7 +18,7 @@ from labkit.load.application import FILE, Application
 from labkit.load.exchange import Target
 from labkit.practice.project.builds import base_images, valid_references
 from labkit.practice.project.members import Member, member_of_container, member_of_task
-from labkit.practice.project.runner import require, tail
+from labkit.practice.project.runner import Unmet, require, tail
 from labkit.practice.project.trial import REQUEST_S, Trial
 
 COMPOSE_FILES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
@@ -35,11 +37,40 @@ class ComposeTrial(Trial):
     @property
     def file(self) -> str:
         """The name of the project's file."""
-        return compose_file(self.directory) or COMPOSE_FILES[0]
+        return next(iter(self.app.compose), compose_file(self.directory) or COMPOSE_FILES[0])
+
+    @property
+    def has_file(self) -> bool:
+        """Whether the project has such a file, or names one."""
+        return bool(self.app.compose or compose_file(self.directory))
+
+    @property
+    def command(self) -> str:
+        """The start of a command line. With -f, Compose would leave out an override file."""
+        return " ".join(["docker compose", *(f"-f {shlex.quote(p)}" for p in self.app.compose)])
+
+    @cached_property
+    def model(self) -> JsonDict:
+        """The project as Compose reads it. Raises Unmet."""
+        for name in self.app.compose or [self.file]:
+            self.require_file(name)
+        return dict(json.loads(self.render(f"{self.command} config --format json")))
+
+    @property
+    def runs_service(self) -> bool:
+        """Whether there is a file for the application, and not only for its database."""
+        try:
+            return self.has_file and self.app.service in (self.model.get("services") or {})
+        except Unmet:
+            return True  # `load` reports the error
 
     def load(self) -> None:
-        self.require_file(self.file)
-        self._accept(json.loads(self.render("docker compose config --format json")))
+        self._accept(self.model)
+        if self.built_as(self.services[self.app.service].get("image") or "") != self.image:
+            self.require_build()
+
+    def require_build(self) -> None:
+        """Raise Unmet unless the file builds the image of the application's service."""
         service = self.services[self.app.service]
         image = service.get("image") or "no image"
         builders = [other for other in self.services.values() if other.get("image") == image]
@@ -51,10 +82,9 @@ class ComposeTrial(Trial):
 
     def _accept(self, model: dict[str, Any]) -> None:
         self.services = model.get("services") or {}
-        where = "" if self.app.is_poll else f", as {FILE} says"
         for name in (self.app.service, *self.app.stores):
             found = f"the services are {', '.join(self.services) or 'none'}"
-            require(name in self.services, found, f"a service named {name}{where}")
+            require(name in self.services, found, f"a service named {name}, as {FILE} says")
         self.entry = self.app.entry if self.app.entry in self.services else self.app.service
         for name, volume in (model.get("volumes") or {}).items():
             has_options = (volume or {}).get("driver_opts")
@@ -96,11 +126,14 @@ class ComposeTrial(Trial):
 
     def compose(self, line: str) -> None:
         """Run a Compose command on the project."""
-        self.run(f"docker compose {line}")
+        self.run(f"{self.command} {line}")
 
     def deploy(self) -> None:
         self.provide_images(self.images())
-        self.run_build("docker compose up -d --build")
+        self.run_build(f"{self.command} up -d --build")
+
+    def remove(self) -> None:
+        self.compose("down --volumes -t 0")
 
     def replace_data_holders(self) -> None:
         """Remove whatever may hold data outside a volume, and start it again."""
@@ -127,8 +160,9 @@ class ServiceTrial(ComposeTrial):
 
 def image_trial(directory: Path, application: Application) -> Trial:
     """Return the trial for an image, which may be unable to start without its database."""
-    has_company = not application.is_poll and compose_file(directory)
-    return (ServiceTrial if has_company else Trial)(directory, application)
+    trial = ServiceTrial(directory, application)
+    has_company = not application.standalone and trial.runs_service
+    return trial if has_company else Trial(directory, application)
 
 
 class StackTrial(ComposeTrial):
@@ -137,6 +171,10 @@ class StackTrial(ComposeTrial):
     @property
     def file(self) -> str:
         return "stack.yaml"
+
+    @property
+    def has_file(self) -> bool:
+        return (self.directory / self.file).exists()
 
     def load(self) -> None:
         self.require_file(self.file)
@@ -162,8 +200,7 @@ class StackTrial(ComposeTrial):
         self.run(f"docker service update -q --force --no-resolve-image {self.name}_{service}")
 
     def replace_data_holders(self) -> None:
-        own = [] if self.app.is_poll else [self.app.service]
-        for service in (*self.app.stores, *own):
+        for service in (*self.app.stores, self.app.service):
             self.update(service)
 
     def containers(self, service: str) -> list[Container]:

@@ -12,6 +12,7 @@ from labkit.base.errors import InvalidParameter
 from labkit.lessons.checks.card import RequirementRow
 from labkit.lessons.checks.checklist import row_of
 from labkit.lessons.checks.checks import evaluate
+from labkit.lessons.checks.state.errors import CannotJudge
 from labkit.load.application import FILE, read_application
 from labkit.practice.project.milestones import MILESTONES, Milestone
 from labkit.practice.project.requirement import NotApplicable
@@ -40,7 +41,7 @@ class Findings:
 
     @classmethod
     def from_answers(cls, answers: Mapping[str, Any]) -> Findings:
-        if not (answers.get("findings") or answers.get("exemption")):
+        if not (answers.get("findings") or answers.get("exemption") or answers.get("undecided")):
             return cls(undecided="the check of the project did not run to its end")
         stored = {key: answers[key] for key in _ANSWERS if key in answers}
         return cls(answers.get("findings", {}), **stored)
@@ -89,6 +90,9 @@ def judge(
         return
     except NotApplicable as error:
         findings.exemption = error.message
+        return
+    except CannotJudge as error:
+        findings.undecided = f"{error.message} ({error.hint})"
         return
     pending = [
         requirement.check(application, has_lab=has_lab)

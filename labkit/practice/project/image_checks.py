@@ -18,6 +18,7 @@ from labkit.lessons.checks.state.image_archive import layers_holding
 from labkit.load.application import FILE
 from labkit.practice.project.builds import build_steps, source_files
 from labkit.practice.project.kubernetes import KubeTrial
+from labkit.practice.project.manifests import name_of
 from labkit.practice.project.processes import Process, server_processes
 from labkit.practice.project.requirement import requirement
 from labkit.practice.project.runner import Unmet, tail
@@ -27,13 +28,11 @@ from labkit.practice.project.writes import expect_survival, ledger_of
 _STOP_S = 8
 _TERMINATED, _KILLED = 143, 137
 _NOT_WRITABLE = re.compile("permission denied|EACCES|unable to open database", re.IGNORECASE)
-_GIVEN_GREETING = re.compile(r"(^|>)\s*Hello from a container[\s!.]*(<|$)", re.MULTILINE)
 
 
 def _has_dockerfiles(trial: Trial) -> bool:
     for build in trial.app.builds.values():
-        alternative = "" if trial.app.is_poll else f"give its place under `builds` in {FILE}"
-        trial.require_file(build.dockerfile, alternative)
+        trial.require_file(build.dockerfile, f"give its place under `builds` in {FILE}")
         try:
             parse(read_bytes(trial.directory / build.dockerfile, "it", DOCKERFILE_BYTES_MAX))
         except (InvalidParameter, OSError) as error:
@@ -55,7 +54,9 @@ def _can_be_deployed(trial: Trial) -> bool:
 
 
 @requirement(
-    "A container of the image serves {page} on port {port}", in_files=_can_be_deployed, is_gate=True
+    "A container of the image serves {health} on port {port}",
+    in_files=_can_be_deployed,
+    is_gate=True,
 )
 def serves(trial: Trial) -> Verdict:
     trial.deploy()
@@ -67,53 +68,48 @@ def expect_page(trial: Trial) -> Verdict:
     response = trial.response()
     found, hint, app = "status 200", "", trial.app
     if not trial.is_answer(response):
-        found = trial.diagnosis()
-        if not app.is_poll:
-            found = f"{found}\n{trial.explanation()}".strip()
-        if " 503 " in response.stderr and app.is_poll and trial.has_store():
-            hint = "Status 503 says that web cannot use Redis. Does REDIS_HOST name its service?"
-        elif " 404 " in response.stderr and not app.is_poll:
+        found = f"{trial.diagnosis()}\n{trial.explanation()}".strip()
+        if " 404 " in response.stderr:
             hint = f"`health` in {FILE} must be a path that {app.service} answers."
         elif "server returned" not in response.stderr and trial.is_up():
             hint = trial.unreachable_hint
-        elif app.stores and not (app.is_poll or trial.has_store()):
+        elif "server returned" in response.stderr and app.stores and trial.has_store():
+            hint = trial.say("Can {service} use {store}? It must address that by its name.")
+        elif trial.lacks_store:
             hint = trial.say(
                 "If it cannot start without {store}, write the Compose file of milestone 4 first. "
                 "This check then starts it with that."
             )
-    expected = f"status 200 for GET {trial.home}"
+    expected = f"status 200 for GET {app.health}"
     return expect(trial.is_answer(response), expected=expected, found=found, hint=hint)
-
-
-@requirement("The page has a greeting of your own", only="poll")
-def has_own_greeting(trial: Trial) -> Verdict:
-    with recording():
-        page = trial.page().strip()
-    return expect(
-        page and not _GIVEN_GREETING.search(page),
-        expected="another greeting than `Hello from a container`",
-        found=page.partition("\n")[0],
-        hint="Change the greeting in the application's code, and save the file.",
-    )
 
 
 def servers(trial: Trial) -> list[Process]:
     """Return the server processes of the image, or in a cluster those of the whole application."""
     services = {trial.app.service: trial.running(trial.app.service)}
     if isinstance(trial, KubeTrial):
-        services |= {name: trial.running(name) for name in trial.workloads}
-        known = {container.id for containers in services.values() for container in containers}
-        for pod in () if trial.app.is_poll else trial.serving_pods():
-            others = [c for c in trial.containers_of(pod) if c.running and c.id not in known]
-            services[pod["metadata"]["name"]] = others
+        for name in trial.workloads:
+            trial.running(name)
+        services = {
+            name_of(workload): [
+                container
+                for pod in trial.pods_of(workload)
+                for container in trial.containers_of(pod)
+                if container.running
+            ]
+            for workload in trial.confined
+        }
     return server_processes(trial, services)
 
 
 @requirement("The application does not run as root")
 def is_not_root(trial: Trial) -> Verdict:
     trial.world.require_user_ids()
+    processes = servers(trial)
+    if isinstance(trial, KubeTrial):
+        trial.blame((p.service for p in processes if p.is_root), "runAsUser", "securityContext")
     return expect_all(
-        servers(trial),
+        processes,
         lambda process: not process.is_root,
         expected="a user ID other than 0",
         describe=lambda process: f"{process.label} has the user ID 0",
@@ -203,7 +199,7 @@ def _with_volume(trial: Trial) -> None:
     trial.start_container(f"-v {trial.name}-data:{shlex.quote(trial.app.data_directory)}")
 
 
-@requirement("With a new volume at {directory}, {a_write_is_stored}", is_gate=True)
+@requirement("With a new volume at {directory}, a write is stored", is_gate=True)
 def writes_to_volume(trial: Trial) -> Verdict | bool:
     _with_volume(trial)
     try:
@@ -216,13 +212,12 @@ def writes_to_volume(trial: Trial) -> Verdict | bool:
     return True
 
 
-@requirement("A new container with the same volume has the {writes}")
+def expect_volume_kept(trial: Trial, hint: str) -> Verdict:
+    """Write, and read the writes from a new container with the same volume."""
+    return expect_survival(trial, lambda: _with_volume(trial), hint)
+
+
+@requirement("A new container with the same volume has the data")
 def volume_keeps_data(trial: Trial) -> Verdict:
     hint = f"`store` in {FILE} must be the directory to which the application writes."
-    if trial.app.is_poll:
-        hint = "The application must store the votes in the directory that DATA_DIR names."
-        if not trial.world.container(trial.name).env.get("DATA_DIR", "").startswith("/data"):
-            hint = (
-                "The variable DATA_DIR says where the votes are stored. Set it to /data, with ENV."
-            )
-    return expect_survival(trial, lambda: _with_volume(trial), hint)
+    return expect_volume_kept(trial, hint)

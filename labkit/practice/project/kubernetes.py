@@ -12,7 +12,8 @@ from pathlib import Path
 
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.kubeapi.crash_loop import is_crash_looping
-from labkit.base.kubeapi.metadata import is_owned_by, owners_of
+from labkit.base.kubeapi.gateway_api import GATEWAY_NAME_LABEL
+from labkit.base.kubeapi.metadata import is_owned_by, labels_of, owners_of
 from labkit.base.kubeapi.programs import find_program
 from labkit.base.polling import wait_until
 from labkit.base.types import JsonDict
@@ -34,6 +35,7 @@ from labkit.practice.project.runner import Unmet, require, stdout_of, tail
 from labkit.practice.project.trial import REQUEST_S, START_S, Trial
 
 VISITOR = "check-visitor"
+_VISITOR_NAMESPACE = "kube-public"
 _DOOR = "check-door"
 """A NodePort Service for the entry's Pods, through which this process sends its writes."""
 
@@ -47,6 +49,8 @@ class KubeTrial(Trial):
     objects: list[JsonDict]
     workloads: dict[str, JsonDict]
     entry_service: JsonDict
+    confined: list[JsonDict]
+    """The workloads that must have least privilege."""
 
     def __init__(self, directory: Path, application: Application) -> None:
         super().__init__(directory, application)
@@ -57,6 +61,12 @@ class KubeTrial(Trial):
     @property
     def has_chart(self) -> bool:
         return (self.directory / self.app.chart / "Chart.yaml").exists()
+
+    @property
+    def has_manifests(self) -> bool:
+        """Whether the project has manifests, or names some."""
+        is_named = self.app.manifests != Application.manifests
+        return is_named or (self.directory / self.app.manifests[0]).exists()
 
     @property
     def uses_chart(self) -> bool:
@@ -86,7 +96,7 @@ class KubeTrial(Trial):
         return manifests.parse(self.render(line, program=helm()).encode(), "the chart")
 
     def _name_it(self, key: str) -> str:
-        return "" if self.app.is_poll else f"give its path as `{key}` in {FILE}"
+        return f"give its path as `{key}` in {FILE}"
 
     def _read(self, name: str) -> list[JsonDict]:
         self.require_file(name, self._name_it("manifests"))
@@ -120,14 +130,12 @@ class KubeTrial(Trial):
         )
         for path in self.app.secrets.values():
             self.require_file(path)
-        if self.app.is_poll:
-            self._require_polls_services()
 
     def adopt(self, objects: list[JsonDict]) -> None:
         """Find the application's services among its objects."""
         self.objects, app = objects, self.app
-        kinds = ("Deployment",) if app.is_poll else WORKLOADS
-        self.workloads = {app.service: self.find(app.service, *kinds)}
+        self.confined = of_kind(objects, *WORKLOADS)
+        self.workloads = {app.service: self.find(app.service, *WORKLOADS)}
         self.workloads |= {name: self.find(name, *WORKLOADS[:2]) for name in app.stores}
         # In a cluster, a Gateway may have taken the place of the proxy that Compose has.
         if app.entry != app.service and manifests.called(of_kind(objects, *WORKLOADS), app.entry):
@@ -135,32 +143,19 @@ class KubeTrial(Trial):
             self.workloads[app.entry] = self.find(app.entry, *WORKLOADS)
         self.entry_service = self.service_of(self.entry)
 
-    def _require_polls_services(self) -> None:
-        for name, workload in self.workloads.items():
-            actual, namespace = map(self.namespace_of, (self.service_of(name), workload))
-            expected = f"the Service {name} in its Pods' namespace, {namespace}"
-            require(actual == namespace, f"it is in {actual}", expected)
-        # Otherwise chance would decide whether a vote seems to be counted.
-        redis = self.workloads["redis"]
-        count = manifests.replicas_of(redis) if redis["kind"] == "Deployment" else 1
-        require(count < 2, f"it has {count}", "one replica of redis: each would have other votes")
-
     def find(self, name: str, *kinds: str) -> JsonDict:
         """Return the only object of these kinds that a name of the description means."""
         candidates = of_kind(self.objects, *kinds)
-        if self.app.is_poll:
-            matches = [obj for obj in candidates if name_of(obj) == name]
-        else:
-            matches = manifests.called(candidates, name)
-            if not matches and name == self.app.service:  # a chart names it after the release
-                matches = manifests.called(candidates, self.release)
-            if not matches and name == self.app.service and self.uses_chart:
-                matches = manifests.main_of([obj for obj in candidates if self._runs_image(obj)])
+        matches = manifests.called(candidates, name)
+        if not matches and name == self.app.service:  # a chart names it after the release
+            matches = manifests.called(candidates, self.release)
+        if not matches and name == self.app.service and self.uses_chart:
+            matches = manifests.main_of([obj for obj in candidates if self._runs_image(obj)])
         found = f"there are {len(matches)}"
         if not matches and candidates:
             found = f"there are only {', '.join(map(name_of, candidates))}"
-        where = "" if self.app.is_poll else f", as {FILE} says"
-        require(len(matches) == 1, found, f"one {' or '.join(kinds[:2])} named {name}{where}")
+        expected = f"one {' or '.join(kinds[:2])} named {name}, as {FILE} says"
+        require(len(matches) == 1, found, expected)
         return matches[0]
 
     def _runs_image(self, workload: JsonDict) -> bool:
@@ -170,9 +165,14 @@ class KubeTrial(Trial):
         """Return the Service for one of `workloads`."""
         services = of_kind(self.objects, "Service")
         selecting = [item for item in services if manifests.selects(item, self.workloads[name])]
-        if self.app.is_poll or not selecting:
+        if not selecting:
             return self.find(name, "Service")
-        return min(selecting, key=lambda item: item["spec"].get("clusterIP") == "None")
+
+        def rank(service: JsonDict) -> tuple[bool, bool]:
+            is_headless = service["spec"].get("clusterIP") == "None"
+            return is_headless, name_of(service) != name_of(self.workloads[name])
+
+        return min(selecting, key=rank)
 
     def images(self) -> set[str]:
         return valid_references(c.get("image") for c in manifests.containers_in(self.objects))
@@ -206,7 +206,7 @@ class KubeTrial(Trial):
     @property
     def load_subject(self) -> str:
         """What `load` is to send the application's requests to."""
-        return "deployment/web" if self.app.is_poll else f"service/{name_of(self.entry_service)}"
+        return f"service/{name_of(self.entry_service)}"
 
     def start_ahead(self) -> None:
         def start() -> None:
@@ -264,7 +264,10 @@ class KubeTrial(Trial):
             self.run("kubectl apply -f -", json.dumps(namespace))
         for name, path in self.app.secrets.items():
             self.kubectl(f"create secret generic {name} --from-env-file {shlex.quote(path)}")
-        self._add_visitor()
+        # A policy may admit only the application's own proxy, but none applies to a node.
+        self.add_visitor(
+            _VISITOR_NAMESPACE, {"hostNetwork": True, "dnsPolicy": "ClusterFirstWithHostNet"}
+        )
 
     def _metadata(self, namespace: str) -> JsonDict:
         if not self.uses_chart:
@@ -277,49 +280,37 @@ class KubeTrial(Trial):
         labels = {"app.kubernetes.io/managed-by": "Helm"}
         return {"name": namespace, "labels": labels, "annotations": release}
 
-    def _create(self, collection: str, obj: JsonDict) -> JsonDict:
+    def create(self, collection: str, obj: JsonDict) -> JsonDict:
         return dict(self.world.kube_api().request("POST", collection, {}, obj)[0])
 
-    @cached_property
-    def _visitor_namespace(self) -> str:
-        return self.namespace if self.app.is_poll else "kube-public"
-
-    def _add_visitor(self) -> None:
-        """Create the Pod that sends requests. `visit` waits for it, so both can start at once.
-
-        The poll must answer other Pods. Another application may admit only its own proxy, so its
-        visitor has the node's network, to which no policy applies.
-        """
-        namespace = self._visitor_namespace
+    def add_visitor(self, namespace: str, fields: JsonDict) -> None:
+        """Create a Pod that sends requests, with more `fields` in its specification."""
         # A Pod is refused until a controller has created its account.
         wait_until(lambda: bool(self.world.objects("serviceaccounts", namespace)), START_S)
         container = {"name": "shell", "image": "busybox", "command": ["sleep", "1h"]}
-        spec: JsonDict = {"containers": [{**container, "imagePullPolicy": "IfNotPresent"}]}
-        if not self.app.is_poll:
-            spec |= {"hostNetwork": True, "dnsPolicy": "ClusterFirstWithHostNet"}
+        spec = {"containers": [{**container, "imagePullPolicy": "IfNotPresent"}], **fields}
         metadata = {"name": VISITOR, "labels": {"run": VISITOR}}
         try:
-            self._create(
+            self.create(
                 f"/api/v1/namespaces/{namespace}/pods", {"metadata": metadata, "spec": spec}
             )
-            if self.app.is_poll and of_kind(self.objects, "NetworkPolicy"):
-                # Policies add up, so this one frees the visitor from a default denial of egress.
-                selector = {"podSelector": {"matchLabels": {"run": VISITOR}}}
-                policy = {**selector, "policyTypes": ["Egress"], "egress": [{}]}
-                collection = f"/apis/networking.k8s.io/v1/namespaces/{namespace}/networkpolicies"
-                self._create(collection, {"metadata": metadata, "spec": policy})
         except LabkitError as error:
-            raise CannotJudge(f"cannot create the check's own Pod: {error.message}") from error
+            raise CannotJudge(f"the check could not create its own Pod: {error.message}") from None
 
-    @cached_property
-    def _visitor(self) -> Shell:
+    def visitor_in(self, namespace: str) -> Shell:
+        """Wait for the Pod of `add_visitor`, and return a shell in it."""
+
         def is_running() -> bool:
-            pod = self.world.object("pods", VISITOR, self._visitor_namespace)
+            pod = self.world.object("pods", VISITOR, namespace)
             return bool(pod["status"].get("phase") == "Running")
 
         if not wait_until(is_running, 2 * START_S, every_s=0.1):
             raise CannotJudge("the check's own Pod did not start", hint="labkit doctor")
-        return partial(self.world.pod_exec, VISITOR, namespace=self._visitor_namespace)
+        return partial(self.world.pod_exec, VISITOR, namespace=namespace)
+
+    @cached_property
+    def _visitor(self) -> Shell:
+        return self.visitor_in(_VISITOR_NAMESPACE)
 
     def visit(self, script: str) -> ExecResult:
         with recording():
@@ -334,13 +325,11 @@ class KubeTrial(Trial):
         """Return the application's Pods that are not terminating."""
         return [pod for pod in self.live("pods") if "deletionTimestamp" not in pod["metadata"]]
 
-    def serving_pods(self) -> list[JsonDict]:
-        """Return those of them that are to keep running."""
-        return [pod for pod in self.all_pods() if _workload_of(pod)]
-
     def pods(self, service: str) -> list[JsonDict]:
         """Return those of one of `workloads`."""
-        workload = self.workloads[service]
+        return self.pods_of(self.workloads[service])
+
+    def pods_of(self, workload: JsonDict) -> list[JsonDict]:
         return [
             pod
             for pod in self.world.objects("pods", self.namespace_of(workload))
@@ -390,7 +379,8 @@ class KubeTrial(Trial):
 
     def replace_data_holders(self) -> None:
         """Delete the Pods that may hold data outside a volume."""
-        pods = self.pods("redis") if self.app.is_poll else self.serving_pods()
+        pods = [pod for pod in self.all_pods() if _workload_of(pod)]
+        pods = [pod for pod in pods if GATEWAY_NAME_LABEL not in labels_of(pod)]
         for namespace in sorted(set(map(self.namespace_of, pods))):
             names = [name_of(pod) for pod in pods if self.namespace_of(pod) == namespace]
             self.run(f"kubectl -n {namespace} delete pod {' '.join(names)}")
@@ -399,10 +389,8 @@ class KubeTrial(Trial):
 
     @property
     def unreachable_hint(self) -> str:
-        ports = f"its port 80 and its targetPort {self.app.port}"
         return self.say(
-            f"The Pods are ready. Check the Service's selector, "
-            f"{ports if self.app.is_poll else 'and its targetPort'}, "
+            "The Pods are ready. Check the Service's selector, that its targetPort is {port}, "
             "and that no NetworkPolicy keeps other Pods from {entry}."
         )
 
@@ -426,8 +414,6 @@ class KubeTrial(Trial):
         return int(target if isinstance(target, int) else next(named, 0))
 
     def address(self) -> str:
-        if self.app.is_poll:
-            return "web"
         service = self.entry_service
         return f"{name_of(service)}.{self.namespace_of(service)}:{self.port_of(service)['port']}"
 
@@ -450,7 +436,7 @@ class KubeTrial(Trial):
         ports = [{"port": 80, "targetPort": self.port_of(service)["targetPort"]}]
         spec = {"type": "NodePort", "selector": service["spec"].get("selector"), "ports": ports}
         collection = f"/api/v1/namespaces/{self.namespace_of(service)}/services"
-        door = self._create(collection, {"metadata": {"name": _DOOR}, "spec": spec})
+        door = self.create(collection, {"metadata": {"name": _DOOR}, "spec": spec})
         return self.entrance(door, 80)
 
     def target(self) -> Target:
@@ -473,7 +459,7 @@ class KubeTrial(Trial):
                 )
             if is_crash_looping(status) or "terminated" in status["state"]:
                 # An application may exit until its store is up, which takes a database longer.
-                is_stuck = status["restartCount"] >= (2 if self.app.is_poll else 3)
+                is_stuck = status["restartCount"] >= 3
             else:
                 is_stuck = bool(re.search("BackOff|Err|Invalid", reason))
             if is_stuck:
@@ -489,7 +475,7 @@ class KubeTrial(Trial):
     def diagnosis(self) -> str:
         pods = self.set_up(f"kubectl -n {self.namespace} get pods -l run!={VISITOR}")
         lines = [tail(pods, 12), *self._stuck()[:1], super().diagnosis()]
-        if re.search(r"secret \S+ not found", "".join(lines)) and not self.app.is_poll:
+        if re.search(r"secret \S+ not found", "".join(lines)):
             lines.append(
                 f'For a Secret that is not in Git, {FILE} takes secrets = {{NAME = ".env"}}'
             )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from labkit.base.types import JsonDict
 from labkit.lessons.checks.checks import Verdict, expect, expect_all
@@ -10,7 +10,6 @@ from labkit.lessons.checks.state.reachability import other_sources
 from labkit.practice.project.image_checks import expect_page, servers
 from labkit.practice.project.kubernetes import KubeTrial
 from labkit.practice.project.manifests import (
-    WORKLOADS,
     containers_in,
     name_of,
     of_kind,
@@ -18,8 +17,9 @@ from labkit.practice.project.manifests import (
     values_of,
 )
 from labkit.practice.project.requirement import file_requirement, requirement
-from labkit.practice.project.service_checks import REDIS_PING, expect_steady_answers, stores_of
+from labkit.practice.project.service_checks import expect_steady_answers, stores_of
 
+_READ_ONLY = "readOnlyRootFilesystem"
 _READ_ONLY_HINT = (
     "Set readOnlyRootFilesystem in each container's securityContext. An emptyDir gives it a place "
     "for temporary files."
@@ -37,28 +37,24 @@ def has_manifests(trial: KubeTrial) -> bool:
     return True
 
 
-@requirement("The cluster accepts them, and {entry_service} answers{on_port}", is_gate=True)
+@requirement("The cluster accepts them, and the application answers", is_gate=True)
 def service_answers(trial: KubeTrial) -> Verdict:
     trial.deploy()
     hint = "Each Service must select only its own Pods, and each of those must answer."
     return expect_page(trial) and expect_steady_answers(trial, hint)
 
 
-def _examined(trial: KubeTrial) -> list[JsonDict]:
-    """Return the workloads that must have least privilege."""
-    if trial.app.is_poll:
-        return list(trial.workloads.values())
-    return of_kind(trial.objects, *WORKLOADS)
-
-
 def _states_read_only(trial: KubeTrial) -> Verdict:
+    containers = [
+        (name_of(workload), container)
+        for workload in trial.confined
+        for container in containers_in(workload, ["containers"])
+    ]
+    writable = [item for item in containers if not any(values_of(item[1], _READ_ONLY))]
+    trial.blame((name for name, _ in writable), "securityContext", "containers")
     return expect_all(
-        [
-            (name_of(workload), container)
-            for workload in _examined(trial)
-            for container in containers_in(workload, ["containers"])
-        ],
-        lambda item: any(values_of(item[1], "readOnlyRootFilesystem")),
+        containers,
+        lambda item: item not in writable,
         expected="/ is mounted read-only",
         describe=lambda item: f"it is writable in {item[0]} (container {item[1].get('name')})",
         hint=_READ_ONLY_HINT,
@@ -67,8 +63,10 @@ def _states_read_only(trial: KubeTrial) -> Verdict:
 
 @requirement("The root file systems are read-only", in_files=_states_read_only)
 def is_read_only(trial: KubeTrial) -> Verdict:
+    processes = servers(trial)
+    trial.blame((p.service for p in processes if p.has_writable_root), _READ_ONLY)
     return expect_all(
-        servers(trial),
+        processes,
         lambda process: not process.has_writable_root,
         expected="/ is mounted read-only",
         describe=lambda process: f"it is writable for {process.label}",
@@ -79,6 +77,8 @@ def is_read_only(trial: KubeTrial) -> Verdict:
 @requirement("The containers have no capabilities, and cannot gain privileges")
 def is_unprivileged(trial: KubeTrial) -> Iterator[Verdict]:
     processes = servers(trial)
+    privileged = (p.service for p in processes if p.has_capabilities or p.can_gain_privileges)
+    trial.blame(privileged, "securityContext", "containers")
     yield expect_all(
         processes,
         lambda process: not process.has_capabilities,
@@ -97,7 +97,7 @@ def is_unprivileged(trial: KubeTrial) -> Iterator[Verdict]:
 
 def _accounts_with_rights(trial: KubeTrial) -> set[str]:
     """Return the accounts that the project gives a role. Their Pods are meant to use the API."""
-    bindings = [] if trial.app.is_poll else of_kind(trial.objects, "RoleBinding")
+    bindings = of_kind(trial.objects, "RoleBinding")
     subjects = [binding.get("subjects") for binding in bindings]
     return set(map(str, values_of(subjects, "name"))) - {"default"}
 
@@ -111,8 +111,10 @@ def _states_no_token(trial: KubeTrial) -> Verdict:
         account = next(values_of(workload, "serviceAccountName", "serviceAccount"), "default")
         return next(values_of(workload, key), None) is False or str(account) in accounts
 
+    with_token = (name_of(item) for item in trial.confined if not may_lack_token(item))
+    trial.blame(with_token, key, "containers")
     return expect_all(
-        _examined(trial),
+        trial.confined,
         may_lack_token,
         expected="no token in a volume or a variable",
         describe=lambda workload: f"the Pods of {name_of(workload)} get one",
@@ -122,6 +124,11 @@ def _states_no_token(trial: KubeTrial) -> Verdict:
 
 @requirement("The Pods have no token for the Kubernetes API", in_files=_states_no_token)
 def has_no_token(trial: KubeTrial) -> Verdict:
+    return expect_no_token(trial, exempt=_accounts_with_rights(trial))
+
+
+def expect_no_token(trial: KubeTrial, exempt: Collection[str]) -> Verdict:
+    """Judge the Pods of every account that is not `exempt`."""
     token_secrets = {
         name_of(obj)
         for obj in trial.objects
@@ -133,9 +140,8 @@ def has_no_token(trial: KubeTrial) -> Verdict:
         has_secret = token_secrets.intersection(values_of(references, "name", "secretName"))
         return bool(has_secret) or any(values_of(pod["spec"], "serviceAccountToken"))
 
-    exempt = _accounts_with_rights(trial)
     return expect_all(
-        trial.pods("web") + trial.pods("redis") if trial.app.is_poll else trial.serving_pods(),
+        [pod for workload in trial.confined for pod in trial.pods_of(workload)],
         lambda pod: pod["spec"].get("serviceAccountName") in exempt or not has_token(pod),
         expected="no token in a volume or a variable",
         describe=lambda pod: f"{name_of(pod)} has one",
@@ -155,8 +161,6 @@ def _has_policy(trial: KubeTrial) -> Verdict:
 
 def _clients(trial: KubeTrial) -> list[JsonDict]:
     """Return the Pods that may use a store, also those of a Job that has ended or is yet to run."""
-    if trial.app.is_poll:
-        return trial.pods("web")
     pods = trial.all_pods()
     for obj in of_kind(trial.objects, "Job", "CronJob"):
         labels: JsonDict = next(values_of(pod_template(obj), "labels"), {})
@@ -165,20 +169,21 @@ def _clients(trial: KubeTrial) -> list[JsonDict]:
     return pods
 
 
-@requirement("Only {clients} can connect to {store}", in_files=_has_policy)
+@requirement("Only the application can connect to {store}", in_files=_has_policy)
 def is_store_isolated(trial: KubeTrial) -> Iterator[Verdict]:
     for store in trial.app.stores:
         trial.running(store)
         for pod in trial.pods(store):
-            port = 6379 if trial.app.is_poll else trial.container_port(store, pod)
+            port = trial.container_port(store, pod)
             sources = other_sources(trial.world, pod, port, allowed=_clients(trial))
-            # It only confirms the policies, and always takes this long if they hold.
-            ping = REDIS_PING.format(host=pod["status"].get("podIP"), port=port, wait_s=1)
-            if not sources and trial.app.is_poll and trial.visit(ping).stdout:
-                sources = ["the check's own Pod got an answer"]
-            yield expect(
-                not sources,
-                expected=trial.say("only the Pods of {clients} can connect"),
-                found="\n".join(sources),
-                hint=trial.say(_POLICY_HINT),
-            )
+            yield expect_isolated(trial, "the application", sources)
+
+
+def expect_isolated(trial: KubeTrial, clients: str, others: list[str]) -> Verdict:
+    """Return the verdict on the `others` that can connect to a store, beside its `clients`."""
+    return expect(
+        not others,
+        expected=f"only the Pods of {clients} can connect",
+        found="\n".join(others),
+        hint=trial.say(_POLICY_HINT),
+    )

@@ -69,7 +69,7 @@ def of_kind(objects: Iterable[JsonDict], *kinds: str) -> list[JsonDict]:
 
 def called(objects: Sequence[JsonDict], name: str) -> list[JsonDict]:
     """Return the objects of a name. A chart or an overlay makes `orders-db` of `db`."""
-    name = name.replace("_", "-")  # Compose allows it, and Kubernetes does not
+    name = name.replace("_", "-").lower()  # Compose allows more than Kubernetes does
     exact = [obj for obj in objects if name_of(obj) == name]
     suffixed = [obj for obj in objects if name_of(obj).endswith(f"-{name}")]
     containing = [obj for obj in objects if f"-{name}-" in f"-{name_of(obj)}-"]

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from labkit.lessons.checks.exercise import Limits
-from labkit.load.application import Application
+from labkit.load.application import POLL_REQUIREMENTS, Application
 from labkit.practice.project import chart_checks as chart
 from labkit.practice.project import image_checks as image
 from labkit.practice.project import kubernetes_checks as kube
-from labkit.practice.project import release
+from labkit.practice.project import poll, release
 from labkit.practice.project import rollout_checks as rollout
 from labkit.practice.project import route_checks as route
 from labkit.practice.project import service_checks as service
@@ -37,26 +37,38 @@ class Milestone:
     preconditions: tuple[Requirement, ...]
     """What must hold too, but earns no points: an earlier milestone has asked for it."""
     goals: tuple[Requirement, ...]
-    added_after: Mapping[Requirement, str] = field(default_factory=dict, compare=False)
-    """The last release in which this milestone lacked a requirement."""
+    added_after: Mapping[str, str] = field(default_factory=dict, compare=False)
+    """The last release in which this milestone lacked a requirement, by its name."""
     premise: Callable[[Trial], object] = bool
     """Raises NotApplicable if the milestone is not for an application of this design."""
 
     def requirements(self, application: Application) -> list[Requirement]:
         """Return what is checked for an application, in order."""
-        checked = dict.fromkeys((*self.preconditions, *self.goals))
-        return [item for item in checked if item.is_for(application)]
+        return adapted(dict.fromkeys((*self.preconditions, *self.goals)), application)
+
+    def goals_of(self, application: Application) -> list[Requirement]:
+        """Return what earns points for an application, in order."""
+        return adapted(self.goals, application)
 
     def release_without(self, requirement: Requirement) -> str:
         """Return the last release that lacked a requirement here, or ""."""
-        return self.added_after.get(requirement, requirement.added_after)
+        return self.added_after.get(requirement.name, requirement.added_after)
 
     @property
     def tool_images(self) -> list[str]:
         """The images that the check itself needs."""
         if release.uses_registry in self.goals:
             return ["busybox", release.REGISTRY_IMAGE]
-        return ["busybox", route.GATEWAY_IMAGE] if route.routes_votes in self.goals else ["busybox"]
+        return (
+            ["busybox", route.GATEWAY_IMAGE] if route.routes_requests in self.goals else ["busybox"]
+        )
+
+
+def adapted(requirements: Iterable[Requirement], application: Application) -> list[Requirement]:
+    """Return the requirements that are for an application, in the form that it must meet."""
+    if application.requirements == POLL_REQUIREMENTS:
+        return [poll.VARIANTS.get(item, item) for item in requirements]
+    return [item for item in requirements if item not in poll.ADDITIONS]
 
 
 def _has_data_directory(trial: Trial) -> None:
@@ -69,11 +81,11 @@ def _has_data_directory(trial: Trial) -> None:
 def _is_not_kustomized(trial: Trial) -> None:
     assert isinstance(trial, ChartTrial)
     is_kustomized = trial.is_kustomization(trial.app.manifests[0]) and not trial.has_chart
-    if is_kustomized and not trial.app.is_poll:
+    if is_kustomized and not trial.app.requirements:  # those prescribe a chart's values
         raise NotApplicable("the project is packaged with Kustomize, and needs no chart")
 
 
-_WORKS = (service.uses_redis, service.reads_back, service.all_run)
+_WORKS = (service.reads_back, service.all_run)
 _IMAGE = (image.builds, image.serves)
 _COMPOSE = (image.builds, service.has_compose_file, service.publishes, *_WORKS)
 _STACK = (image.builds, service.has_stack_file, service.publishes, *_WORKS)
@@ -86,29 +98,23 @@ _VOLUME = (image.writes_to_volume, image.volume_keeps_data)
 _STORE = (service.is_store_private, service.keeps_data, service.has_no_bound_data)
 _HEALTH = (
     *(service.waits_for_store, service.tests_store, service.restarts),
-    *(service.notices_outage, service.tests_service),
+    service.tests_service,
 )
 _UPDATE = (service.is_replicated, service.updates_stack, service.keeps_data)
-_ROLLOUT = (
-    *(rollout.drains, rollout.survives_deletion, rollout.rolls_out),
-    *(rollout.holds_back_release_without_redis, rollout.holds_back_silent_release),
-)
-_ROUTE = (route.routes_votes, route.routes_requests, route.routes_one_host)
+_ROLLOUT = (rollout.survives_deletion, rollout.rolls_out, rollout.holds_back_silent_release)
+_ROUTE = (route.routes_requests, route.routes_one_host)
 _CONFINEMENT = (
     *(image.is_not_root, kube.is_read_only, kube.is_unprivileged, kube.has_no_token),
     *(kube.is_store_isolated, service.keeps_data),
 )
-_VALUES = (
-    *(chart.has_replicas_value, chart.has_greeting_value, chart.has_image_value),
-    *(chart.can_set_replicas, chart.can_set_image),
-)
+_VALUES = (chart.can_set_replicas, poll.has_greeting_value, chart.can_set_image)
 _PIPELINE = (
     *(release.releases_commit, service.all_run, release.releases_revert),
     *(release.uses_registry, release.holds_back_broken_commit),
 )
 
 MILESTONES = (
-    Milestone(1, "00", "Your first image", image_trial, (), (*_IMAGE, image.has_own_greeting)),
+    Milestone(1, "00", "Your first image", image_trial, (), (*_IMAGE, poll.has_own_greeting)),
     Milestone(2, "05", "A good Dockerfile", image_trial, _IMAGE, _GOOD_IMAGE),
     Milestone(
         3,
@@ -126,7 +132,7 @@ MILESTONES = (
         ComposeTrial,
         _COMPOSE,
         (*_COMPOSE[1:], *_STORE),
-        added_after={service.has_no_bound_data: "0.9.0"},
+        added_after={service.has_no_bound_data.name: "0.9.0"},
     ),
     Milestone(
         5,
@@ -135,7 +141,7 @@ MILESTONES = (
         ComposeTrial,
         _COMPOSE,
         _HEALTH,
-        added_after={service.tests_store: "0.9.0"},
+        added_after={service.tests_store.name: "0.9.0"},
     ),
     Milestone(6, "14", "A stack", StackTrial, _STACK, (*_STACK[1:], *_UPDATE)),
     Milestone(
@@ -159,7 +165,7 @@ MILESTONES = (
         KubeTrial,
         _MANIFESTS,
         _CONFINEMENT,
-        added_after={service.keeps_data: "0.9.0"},
+        added_after={service.keeps_data.name: "0.9.0"},
     ),
     Milestone(
         12, "23", "A chart", ChartTrial, _CHART, (*_CHART[1:], *_VALUES), premise=_is_not_kustomized
@@ -171,7 +177,7 @@ MILESTONES = (
         release.ReleaseTrial,
         (image.builds,),
         _PIPELINE,
-        added_after={release.uses_registry: "0.10.0"},
+        added_after={release.uses_registry.name: "0.10.0"},
     ),
     Milestone(
         14,

@@ -19,6 +19,7 @@ echo Root: $(awk '$2 == "/" {{ print $4 }}' mounts)"""
 class Process:
     """A process of the application."""
 
+    service: str
     label: str
     is_root: bool
     is_listening: bool
@@ -39,16 +40,17 @@ def server_processes(trial: Trial, services: Mapping[str, Iterable[Container]]) 
             for _, pid, *_, command in trial.node.top(container.id):
                 result = trial.on_host(_READ.format(pid=int(pid)))
                 if not result.exit_code:  # otherwise it has ended, as a health check does
-                    processes.append(_parse(f"`{command}` in {service}", result.stdout))
+                    processes.append(_parse(service, command, result.stdout))
             servers += [process for process in processes if process.is_listening] or processes
     return servers
 
 
-def _parse(label: str, text: str) -> Process:
+def _parse(service: str, command: str, text: str) -> Process:
     fields = dict(re.findall(r"^(\w+):[ \t]*(.*)", text, re.MULTILINE))
     sockets = set(re.findall(r"socket:\[(\d+)\]", fields["Files"]))
     return Process(
-        label,
+        service,
+        f"`{command}` in {service}",
         is_root="0" in fields["Uid"].split(),  # a real or saved ID of 0 can become root again
         is_listening=not sockets.isdisjoint(fields["Listening"].split()),
         has_capabilities=int(fields["CapBnd"], 16) != 0,

@@ -173,7 +173,7 @@ def _expect_release(
     """Release, and judge that the Pods are replaced by those of the commit with this mark."""
     before = trial.generation()
     release()
-    if not (before or trial.app.is_poll):
+    if not before:
         hint += f" If you release to another namespace, name it as `namespace` in {FILE}."
     has_changed = trial.generation() != before
     yield expect(

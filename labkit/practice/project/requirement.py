@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Any, Literal
+from typing import Any
 
 from labkit.lessons.checks.checks import Check, CheckFunction, Verdict, verdicts_of
 from labkit.lessons.checks.state.errors import NotGradableHere
@@ -24,18 +24,17 @@ class Requirement:
     in_files: CheckFunction | None
     """What can be refused without a lab. It must fail only if no run could meet the title."""
     in_lab: CheckFunction | None
-    only: Literal["", "poll", "own"] = ""
-    """The kind of application that it is for, if not for both."""
     is_gate: bool = False
     added_after: str = ""
     """The last release in which no milestone had it."""
 
-    def is_for(self, application: Application) -> bool:
-        return self.only in ("", "poll" if application.is_poll else "own")
+    def title_for(self, application: Application) -> str:
+        """Return the title in an application's own names."""
+        return self.title.format_map(words(application))
 
     def check(self, application: Application, *, has_lab: bool = True) -> Check:
         """Return its check for an application. Without a lab, that reads only the files."""
-        title = self.title.format_map(words(application))
+        title = self.title_for(application)
 
         def function(trial: Any) -> Iterator[Verdict]:
             for part in filter(None, (self.in_files, self.in_lab if has_lab else None)):
@@ -51,21 +50,20 @@ def requirement(
     title: str,
     *,
     in_files: CheckFunction | None = None,
-    only: Literal["", "poll", "own"] = "",
     is_gate: bool = False,
     added_after: str = "",
 ) -> Callable[[CheckFunction], Requirement]:
     """Make a requirement of a function that needs a lab."""
     return lambda function: Requirement(
-        function.__name__, title, in_files, function, only, is_gate, added_after
+        function.__name__, title, in_files, function, is_gate, added_after
     )
 
 
 def file_requirement(
-    title: str, *, only: Literal["", "poll", "own"] = "", is_gate: bool = False
+    title: str, *, is_gate: bool = False
 ) -> Callable[[CheckFunction], Requirement]:
     """Make a requirement of a function that only reads the project's files."""
-    return lambda function: Requirement(function.__name__, title, function, None, only, is_gate)
+    return lambda function: Requirement(function.__name__, title, function, None, is_gate)
 
 
 def words(application: Application) -> dict[str, str]:
@@ -73,20 +71,12 @@ def words(application: Application) -> dict[str, str]:
     stores = " and ".join(application.stores)
     names = dict.fromkeys((application.entry, application.service, *application.stores))
     *others, last = names
-    is_poll = application.is_poll
     return {
         "service": application.service,
         "entry": application.entry,
         "port": str(application.port),
         "services": f"{', '.join(others)} and {last}" if others else last,
-        "store": "Redis" if is_poll else stores or "its store",
+        "store": stores or "its store",
         "directory": application.data_directory or "its data directory",
-        "writes": "votes" if is_poll else "writes",
-        "a_write_is_stored": "a vote is counted" if is_poll else "a write is stored",
-        "a_write": "a vote" if is_poll else "a write",
-        "clients": "web" if is_poll else "the application",
-        "replaced": "Redis is" if is_poll else "the containers are",
-        "entry_service": "the Service web" if is_poll else "the application",
-        "on_port": " on port 80" if is_poll else "",
-        "page": "the page" if is_poll else application.health,
+        "health": application.health,
     }

@@ -4,15 +4,11 @@ from __future__ import annotations
 
 import json
 import shlex
-import time
-from datetime import datetime
+from collections.abc import Callable
 from typing import Any
 
-from labkit.base.polling import wait_until
 from labkit.lessons.checks.checks import Verdict, eventually, expect
-from labkit.lessons.checks.expectations import expect_output
 from labkit.lessons.checks.state.commands import recording
-from labkit.lessons.checks.state.errors import CannotJudge
 from labkit.practice.project.kubernetes import KubeTrial
 from labkit.practice.project.manifests import containers_in, name_of, values_of
 from labkit.practice.project.requirement import requirement
@@ -22,78 +18,13 @@ from labkit.practice.project.traffic import (
     expect_no_loss,
     expect_passed,
     measure,
-    record_requests,
 )
 from labkit.practice.project.trial import START_S
 
-_DRAIN_S = 3
-_DELETIONS_WITHOUT_HOOK = 3
 _NOBODY = 65534
 
 
-@requirement("A Pod of web keeps answering for a few seconds after its deletion", only="poll")
-def drains(trial: KubeTrial) -> Verdict | bool:
-    # Without a hook, either the application waits or a busy machine was late with SIGTERM.
-    # Only the first happens every time.
-    has_hook = any(values_of(trial.workloads["web"], "preStop"))
-    for _ in range(1 if has_hook else _DELETIONS_WITHOUT_HOOK):
-        verdict = expect_drained(_requests_during_deletion(trial))
-        if not verdict:
-            return verdict
-    return True
-
-
-def _requests_during_deletion(trial: KubeTrial) -> list[tuple[int, str]]:
-    """Delete a Pod of web, and return each request's second of the shutdown and its result."""
-    trial.wait_for_rollout("web")
-    pod = trial.pods("web")[0]
-
-    def answers() -> Verdict:
-        return expect_output(trial.visit(f"timeout 3 wget -qO- {_url(trial, pod)}/"))
-
-    eventually(answers, START_S)
-    with record_requests(trial, f"{_url(trial, pod)}/") as requests:
-        trial.kubectl(f"delete pod {pod['metadata']['name']} --wait=false")
-        if not wait_until(lambda: bool(_stop_times(trial, pod)), START_S, every_s=0.3):
-            raise CannotJudge("the kubelet did not begin to stop the Pod", hint="check again")
-        stopped_at = min(_stop_times(trial, pod))
-        time.sleep(_DRAIN_S + 1.5)
-    return [(second - stopped_at, result) for second, result in requests]
-
-
-def _stop_times(trial: KubeTrial, pod: dict[str, Any]) -> list[int]:
-    """Return when the kubelet began to stop a Pod's containers, which a busy machine delays."""
-    return [
-        int(datetime.fromisoformat(event["lastTimestamp"]).timestamp())
-        for event in trial.world.objects("events", trial.namespace)
-        if event.get("message", "").startswith("Stopping container")
-        and event["involvedObject"].get("uid") == pod["metadata"]["uid"]
-    ]
-
-
-def expect_drained(requests: list[tuple[int, str]]) -> Verdict:
-    """Judge requests by the second of the Pod's shutdown in which each was sent.
-
-    Only a late request that is answered proves a hook. The time until one fails does not: it
-    may have waited for its timeout.
-    """
-    early = [result for second, result in requests if second < _DRAIN_S]
-    late = [result for second, result in requests if second >= _DRAIN_S]
-    has_hook = "answered" in late
-    if not has_hook and "failed" not in early and (_DRAIN_S, "failed") not in requests:
-        raise CannotJudge("the machine was too busy to send requests in time", hint="check again")
-    failed = [second for second, result in requests if result == "failed"]
-    return expect(
-        has_hook and "failed" not in early,
-        expected=f"answers for more than {_DRAIN_S} s",
-        found=f"{len(failed)} of {len(requests)} requests failed, the first after "
-        f"{max(0, min(failed, default=0))} s",
-        hint="Nodes learn late that a Pod is going. A preStop hook that sleeps for 5 seconds, "
-        "within the grace period, covers that.",
-    )
-
-
-@requirement("No request fails when a Pod of {service} is deleted", only="own")
+@requirement("No request fails when a Pod of {service} is deleted")
 def survives_deletion(trial: KubeTrial) -> Verdict:
     # Behind a proxy, `load` could not send the requests that reach a Pod after its deletion.
     service = trial.service_of(trial.app.service)
@@ -118,15 +49,7 @@ def rolls_out(trial: KubeTrial) -> Verdict:
     return expect_no_loss(load, hint)
 
 
-@requirement("A release that cannot reach Redis gets no requests", only="poll")
-def holds_back_release_without_redis(trial: KubeTrial) -> Verdict:
-    hint = "A readiness probe must request /healthz: an open port proves too little."
-    if "/healthz" in str(list(values_of(trial.workloads["web"], "readinessProbe"))):
-        hint = "The application's /healthz must fail unless it reaches the Redis in REDIS_HOST."
-    return _expect_held_back(trial, "set env deployment/web REDIS_HOST=127.0.0.1", hint)
-
-
-@requirement("A release of {service} that runs, but does not serve, gets no requests", only="own")
+@requirement("A release of {service} that runs, but does not serve, gets no requests")
 def holds_back_silent_release(trial: KubeTrial) -> Verdict:
     workload = trial.workloads[trial.app.service]
     containers = [
@@ -143,10 +66,13 @@ def holds_back_silent_release(trial: KubeTrial) -> Verdict:
     ]
     patch = shlex.quote(json.dumps({"spec": {"template": {"spec": {"containers": containers}}}}))
     hint = f"Give {trial.app.service} a readiness probe, such as one for {trial.app.health}."
-    return _expect_held_back(trial, f"patch {trial.reference(trial.app.service)} -p {patch}", hint)
+    change = f"patch {trial.reference(trial.app.service)} -p {patch}"
+    return expect_held_back(trial, change, lambda pod: pod["status"]["phase"] == "Running", hint)
 
 
-def _expect_held_back(trial: KubeTrial, change: str, hint: str) -> Verdict:
+def expect_held_back(
+    trial: KubeTrial, change: str, is_started: Callable[[dict[str, Any]], bool], hint: str
+) -> Verdict:
     """Run the kubectl command `change`, which releases something that cannot serve."""
 
     def new_pods() -> list[dict[str, Any]]:
@@ -156,13 +82,7 @@ def _expect_held_back(trial: KubeTrial, change: str, hint: str) -> Verdict:
     def has_started() -> Verdict:
         pods = new_pods()
         require(pods, "none has started", "a Pod of the new release")
-        if not trial.app.is_poll:
-            is_running = pods[0]["status"]["phase"] == "Running"
-            return expect(is_running, expected="it runs", found="it does not")
-        health = trial.fetch(_url(trial, pods[0]) + trial.app.health)
-        has_crashed = any(values_of(pods[0]["status"], "restartCount"))
-        has_answered = not health.exit_code or "server returned" in health.stderr
-        return expect(has_answered or has_crashed, expected="an answer", found=health.output)
+        return expect(is_started(pods[0]), expected="it runs", found="it does not")
 
     def is_ready() -> Verdict:
         ready = [pod for pod in new_pods() if set(values_of(pod["status"], "ready")) == {True}]
@@ -179,7 +99,3 @@ def _expect_held_back(trial: KubeTrial, change: str, hint: str) -> Verdict:
     if not became_ready:
         return expect_no_loss(load, "The old Pods must serve until a new one is ready.")
     return expect(False, expected="its Pod stays unready", found="it became ready", hint=hint)
-
-
-def _url(trial: KubeTrial, pod: dict[str, Any]) -> str:
-    return f"http://{pod['status'].get('podIP')}:{trial.app.port}"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shlex
-import time
 from typing import NamedTuple
 
 from labkit.base.kubeapi.gateway_api import GATEWAY_NAME_LABEL, GATEWAYS, HTTP_ROUTES
@@ -11,7 +10,6 @@ from labkit.base.kubeapi.metadata import labels_of
 from labkit.base.types import JsonDict
 from labkit.cluster.kube.ingress.manifests import NAMESPACE as INGRESS_NAMESPACE
 from labkit.lessons.checks.checks import Verdict, eventually, expect, expect_all
-from labkit.lessons.checks.state.commands import recording
 from labkit.lessons.checks.state.errors import CannotJudge
 from labkit.load.application import FILE
 from labkit.load.exchange import Target
@@ -20,14 +18,15 @@ from labkit.practice.project.manifests import name_of, of_kind, values_of
 from labkit.practice.project.requirement import requirement
 from labkit.practice.project.runner import Unmet, require
 from labkit.practice.project.trial import START_S
-from labkit.practice.project.writes import MarkedWrites, Votes, scenario_of
+from labkit.practice.project.writes import MarkedWrites, scenario_of
 
 GATEWAY_IMAGE = "nginx"
 _INGRESSES = "ingresses.networking.k8s.io"
-_POLL_HOST = "poll.test"
 
 
-class _Listener(NamedTuple):
+class Listener(NamedTuple):
+    """An address at which a Gateway or the Ingress controller takes requests."""
+
     gateway: str
     """The Gateway's name, or "" for the controller that serves all Ingresses."""
     address: str
@@ -37,43 +36,46 @@ class _Listener(NamedTuple):
         return f"{self.address}:{self.port}"
 
 
-def _has_route(trial: KubeTrial) -> bool:
+def has_route(trial: KubeTrial) -> bool:
+    """Raise Unmet unless the files have a Gateway and an HTTPRoute."""
     for kind in ("Gateway", "HTTPRoute"):
         require(of_kind(trial.objects, kind), f"there is no {kind}", "a Gateway and an HTTPRoute")
     return True
 
 
 def _has_route_or_ingress(trial: KubeTrial) -> bool:
-    return bool(of_kind(trial.objects, "Ingress")) or _has_route(trial)
+    return bool(of_kind(trial.objects, "Ingress")) or has_route(trial)
 
 
 def _ingress_rules(trial: KubeTrial) -> list[JsonDict]:
     return [rule for item in trial.live(_INGRESSES) for rule in item["spec"].get("rules") or ()]
 
 
-def _ingress_listeners(trial: KubeTrial) -> list[_Listener]:
+def _ingress_listeners(trial: KubeTrial) -> list[Listener]:
     statuses = [ingress.get("status") for ingress in trial.live(_INGRESSES)]
-    return [_Listener("", address, 80) for address in values_of(statuses, "ip")]
+    return [Listener("", address, 80) for address in values_of(statuses, "ip")]
 
 
-def _named_hosts(trial: KubeTrial) -> list[str]:
+def named_hosts(trial: KubeTrial) -> list[str]:
+    """Return the host names of the Gateways and their routes."""
     specs = [obj["spec"] for obj in trial.live(HTTP_ROUTES) + trial.live(GATEWAYS)]
     names = [name for names in values_of(specs, "hostnames") for name in names]
     return names + list(values_of(specs, "hostname"))
 
 
-def _listeners(trial: KubeTrial) -> list[_Listener]:
+def gateway_listeners(trial: KubeTrial) -> list[Listener]:
     """Return each Gateway's HTTP listeners."""
     listeners = []
     for gateway in trial.live(GATEWAYS):
         items = gateway["spec"]["listeners"]
         ports = sorted({item["port"] for item in items if item["protocol"] == "HTTP"})
         for address in gateway.get("status", {}).get("addresses") or ():
-            listeners += [_Listener(name_of(gateway), address["value"], port) for port in ports]
+            listeners += [Listener(name_of(gateway), address["value"], port) for port in ports]
     return listeners
 
 
-def _rejections(trial: KubeTrial) -> list[str]:
+def rejections_of(trial: KubeTrial) -> list[str]:
+    """Return why the Gateways refuse a route."""
     if not of_kind(trial.objects, "HTTPRoute"):
         return []
     return [
@@ -84,76 +86,16 @@ def _rejections(trial: KubeTrial) -> list[str]:
     ]
 
 
-def _answers(trial: KubeTrial, listener: _Listener, host: str, path: str) -> bool:
-    header = shlex.quote(f"Host:{host}")
-    return not trial.fetch(f"http://{listener}{path}", f"--header {header}").exit_code
-
-
-@requirement(
-    f"A Gateway on port 80 sends requests for {_POLL_HOST} to web",
-    in_files=_has_route,
-    only="poll",
-    is_gate=True,
-)
-def routes_votes(trial: KubeTrial) -> Verdict:
-    trial.provide_images([GATEWAY_IMAGE])
-    # A route is also rejected for a moment if it was created before its Service.
-    settled_at = time.monotonic() + START_S / 4
-    routed: list[_Listener] = []
-
-    def on_port_80() -> list[_Listener]:
-        return [listener for listener in _listeners(trial) if listener.port == 80]
-
-    def is_routed() -> Verdict:
-        listeners, rejections, found = on_port_80(), _rejections(trial), "another answer"
-        hint = (
-            f"An HTTPRoute names the Gateway in parentRefs, {_POLL_HOST} in hostnames, and the "
-            "Service with its port 80 in backendRefs."
-        )
-        if not listeners:
-            found = "no Gateway has an address and an HTTP listener on port 80"
-            hint = "A Gateway needs that listener, and the gatewayClassName nginx."
-        routed.extend(item for item in listeners if _answers(trial, item, _POLL_HOST, "/votes"))
-        return expect(
-            routed,
-            expected=f"web answers for {_POLL_HOST}",
-            found="\n".join(rejections) or found,
-            hint=hint,
-            final=bool(rejections) and time.monotonic() > settled_at,
-        )
-
-    if not (verdict := eventually(is_routed, START_S * 1.5)):
-        return verdict
-    header = f"--header Host:{_POLL_HOST}"
-    hint = "Every item of backendRefs gets a share of the requests, so each must lead to web."
-    if not (verdict := trial.expect_available(f"{header} http://{routed[0]}/votes", hint)):
-        return verdict
-    votes = Votes(trial)
-    before, has_page = votes.totals(), False
-    for listener in on_port_80():
-        has_page |= _answers(trial, listener, _POLL_HOST, "/")
-        trial.fetch(
-            f"http://{listener}/", f"{header} --post-data {shlex.quote(votes.form(before))}"
-        )
-    return expect(
-        has_page and votes.totals() != before,
-        expected=f"a visitor of {_POLL_HOST} can open the page and vote",
-        found="the vote did not arrive" if has_page else "/votes answers, but / does not",
-        hint="A rule without `matches` takes every path and method.",
-    )
-
-
 @requirement(
     "A Gateway or an Ingress takes the application's requests",
     in_files=_has_route_or_ingress,
-    only="own",
     is_gate=True,
 )
 def routes_requests(trial: KubeTrial) -> Verdict | bool:
-    has_route = bool(of_kind(trial.objects, "HTTPRoute"))
-    listeners = _listeners if has_route else _ingress_listeners
+    is_gateway = bool(of_kind(trial.objects, "HTTPRoute"))
+    listeners = gateway_listeners if is_gateway else _ingress_listeners
     kind, class_key = (
-        ("Gateway", "gatewayClassName") if has_route else ("Ingress", "ingressClassName")
+        ("Gateway", "gatewayClassName") if is_gateway else ("Ingress", "ingressClassName")
     )
 
     def has_listener() -> Verdict:
@@ -168,7 +110,7 @@ def routes_requests(trial: KubeTrial) -> Verdict | bool:
     if not (verdict := eventually(has_listener, START_S)):
         return verdict
     listener, app, scenario = listeners(trial)[0], trial.app, scenario_of(trial)
-    hosts = _named_hosts(trial) if has_route else values_of(_ingress_rules(trial), "host")
+    hosts = named_hosts(trial) if is_gateway else values_of(_ingress_rules(trial), "host")
     host = next(iter(hosts), trial.host).replace("*", "any")
     if not scenario:
         header = shlex.quote(f"Host:{host}")
@@ -182,13 +124,13 @@ def routes_requests(trial: KubeTrial) -> Verdict | bool:
         return expect(
             False,
             expected=f"{error.expected} through the {kind}, for the host {host}",
-            found="\n".join([*_rejections(trial), error.found]),
+            found="\n".join([*rejections_of(trial), error.found]),
             hint=f"A rule must send the requests of {FILE} to the Service of {trial.entry}.",
         )
     return True
 
 
-def _entrance(trial: KubeTrial, listener: _Listener, host: str) -> Target:
+def _entrance(trial: KubeTrial, listener: Listener, host: str) -> Target:
     if not listener.gateway:
         for service in trial.world.objects("services", INGRESS_NAMESPACE):
             if listener.address in values_of(service.get("status"), "ip"):
@@ -200,28 +142,8 @@ def _entrance(trial: KubeTrial, listener: _Listener, host: str) -> Target:
     raise Unmet("it has none", f"a Service for the Gateway {listener.gateway}")
 
 
-@requirement("Requests for other host names do not reach {clients}")
+@requirement("Requests for other host names do not reach the application")
 def routes_one_host(trial: KubeTrial) -> Verdict:
-    if not trial.app.is_poll:
-        return _expect_named_hosts(trial)
-    others = {"other.test", f"www.{_POLL_HOST}", "poll.example", *_named_hosts(trial)}
-    requests = [
-        (listener, host.replace("*", "any"))
-        for listener in _listeners(trial)
-        for host in sorted(others - {_POLL_HOST})
-    ]
-    paths = ("/", "/votes", "/healthz")
-    with recording():
-        return expect_all(
-            requests,
-            lambda request: not any(_answers(trial, *request, path) for path in paths),
-            expected=f"web answers only for {_POLL_HOST}",
-            describe=lambda request: f"it answers for {request[1]}",
-            hint=f"Give each HTTPRoute `hostnames`, with only {_POLL_HOST}.",
-        )
-
-
-def _expect_named_hosts(trial: KubeTrial) -> Verdict:
     """A 404 of the application cannot be told from the Gateway's, so the objects decide."""
     if not of_kind(trial.objects, "HTTPRoute"):
         has_default = any(item["spec"].get("defaultBackend") for item in trial.live(_INGRESSES))

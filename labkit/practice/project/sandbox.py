@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import hashlib
 import os
-from collections.abc import Callable
-from contextlib import closing, suppress
+from collections.abc import Callable, Collection, Iterator
+from contextlib import closing, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 from labkit import __version__
@@ -21,9 +22,12 @@ from labkit.grading.replay.saved_outputs import output_text
 from labkit.grading.sandbox.factory import open_factory
 from labkit.grading.sandbox.interface import BaseLab, BaseLabFactory
 from labkit.grading.sandbox.outer_index import PACKAGES_NEED
+from labkit.grading.sandbox.work_directory import WorkFolder
 from labkit.grading.self_check import own_images_version, prepare_images
 from labkit.lessons.checks.exercise import Exercise
-from labkit.load.application import read_application
+from labkit.lessons.checks.state.errors import CannotJudge
+from labkit.load.application import FILE, read_application
+from labkit.practice.project.copying import copy_project
 from labkit.practice.project.findings import Findings
 from labkit.practice.project.milestones import LIMITS, Milestone
 from labkit.practice.project.trial import Trial
@@ -34,39 +38,100 @@ _BUILD_CACHE_BYTES = 1 << 30
 _NOT_BUILT = (".yaml", ".yml", ".md", ".reference")
 
 
-def judge_copy(learner: Selection, milestone: Milestone, folder: Path, notify: _Notify) -> Findings:
-    """Judge `folder`/project, in a temporary directory that holds nothing else."""
+OpenLab = Callable[..., BaseLab]
+"""Opens another lab with the project's copy. It takes `cancelled`, as a factory's `open` does."""
+
+
+@contextmanager
+def copy_of(directory: Path, notify: _Notify) -> Iterator[Path]:
+    """Yield a temporary directory with a copy of a project, as `project`. Raises LabkitError."""
+    with closing(WorkFolder()) as work:
+        folder = work.path.resolve() / "milestone"
+        copy_project(directory, folder / "project", notify)
+        yield folder
+
+
+@contextmanager
+def disposable_labs(
+    learner: Selection, folder: Path, images: Collection[str], notify: _Notify
+) -> Iterator[OpenLab]:
+    """Get the images, and build the project in a folder of `copy_of`. Raises LabkitError."""
     exercise = Exercise(
         folder,
         folder.name,
-        milestone.title,
+        "The project",
         minutes=0,
-        images=_images(milestone, folder.resolve() / "project"),
+        images=tuple(sorted(images)),
         needs=(PACKAGES_NEED,),
         lab=True,
         limits=LIMITS,
         checks=(),
     )
     store = project_store(learner.paths)
-    try:
-        with open_factory(learner, images=store) as factory:
-            if problems := _prepare(exercise, factory, store / "prepared", notify):
-                return Findings(undecided=problems[0])
-            with closing(factory.open(exercise)) as lab:
+    with open_factory(learner, images=store) as factory:
+        if problems := _prepare(exercise, factory, store / "prepared", notify):
+            raise CannotJudge(problems[0])
+        yield partial(factory.open, exercise)
+
+
+@contextmanager
+def open_copy(
+    learner: Selection,
+    directory: Path,
+    images: Collection[str],
+    notify: _Notify,
+    *,
+    description: str | None = None,
+) -> Iterator[BaseLab]:
+    """Yield a ready lab with a copy of a project, whose labkit.toml may be `description`.
+
+    Raises LabkitError.
+    """
+    with copy_of(directory, notify) as folder:
+        if description is not None:
+            (folder / "project" / FILE).unlink(missing_ok=True)  # it may be a link
+            replace_file(folder / "project" / FILE, description)
+        with (
+            disposable_labs(learner, folder, images, notify) as open_lab,
+            closing(open_lab()) as lab,
+        ):
+            lab.wait_ready()
+            yield lab
+
+
+def judge_copy(
+    learner: Selection, milestone: Milestone, directory: Path, notify: _Notify
+) -> Findings:
+    """Judge a copy of a project. Raises LabkitError if it cannot be copied."""
+    with copy_of(directory, notify) as folder:
+        images = set(milestone.tool_images)
+        with suppress(LabkitError):  # a requirement reports the same error
+            project = folder / "project"
+            images |= images_for(milestone.trial(project, read_application(project)))
+        try:
+            with (
+                disposable_labs(learner, folder, images, notify) as open_lab,
+                closing(open_lab()) as lab,
+            ):
                 return _follow(lab, milestone, notify)
-    except (LabkitError, OSError) as error:
-        return Findings(undecided=f"the disposable lab failed: {error}; see `labkit doctor`")
+        except (LabkitError, OSError) as error:
+            return Findings(undecided=failure_of(error))
 
 
-def _images(milestone: Milestone, directory: Path) -> tuple[str, ...]:
-    """Return the images that the project names, and the check's own."""
-    names = set(milestone.tool_images)
+def failure_of(error: LabkitError | OSError) -> str:
+    """Return why a disposable lab gave no verdict."""
+    if isinstance(error, CannotJudge):
+        return error.message
+    return f"the disposable lab failed: {error}; see `labkit doctor`"
+
+
+def images_for(trial: Trial) -> set[str]:
+    """Return the images that a trial's files name, apart from the project's own."""
+    names = trial.build_images()
     with suppress(LabkitError):  # a requirement reports the same error
-        trial = milestone.trial(directory, read_application(directory))
-        names |= {name for name in trial.build_images() if not trial.built_as(name)}
         trial.load()
-        names |= {name for name in trial.images() if not trial.built_as(name)}
-    return tuple(sorted(names))
+        names |= trial.images()
+    return {name for name in names if not trial.built_as(name)}
 
 
 def _prepare(exercise: Exercise, factory: BaseLabFactory, mark: Path, notify: _Notify) -> list[str]:
@@ -83,7 +148,7 @@ def _prepare(exercise: Exercise, factory: BaseLabFactory, mark: Path, notify: _N
         return []
 
     def build(lab: BaseLab) -> None:
-        _run(lab, f"from {__name__} import fill_build_cache; fill_build_cache()")
+        run_cell(lab, f"from {__name__} import fill_build_cache; fill_build_cache()")
 
     problems = prepare_images(exercise, factory, notify, then=build)
     if not problems:
@@ -116,7 +181,8 @@ def fill_build_cache() -> None:
             trial.attempt(f"docker builder prune -f --keep-storage {_BUILD_CACHE_BYTES}")
 
 
-def _run(lab: BaseLab, source: str) -> str:
+def run_cell(lab: BaseLab, source: str) -> str:
+    """Run Python in a lab, and return what it prints. Raises Unavailable."""
     outcome = lab.session.run(source, LIMITS.cell_s)
     if not outcome.ok:
         errors = [output["evalue"] for output in outcome.outputs if "evalue" in output]
@@ -127,8 +193,8 @@ def _run(lab: BaseLab, source: str) -> str:
 def _follow(lab: BaseLab, milestone: Milestone, notify: _Notify) -> Findings:
     """Run a cell for each requirement, because a cell's output arrives only at its end."""
     lab.wait_ready()
-    _run(lab, "from labkit.practice.project.findings import judge_here")
-    _run(lab, f"entries = judge_here({milestone.number})")
-    while entry := _run(lab, "print(next(entries, ''))"):
+    run_cell(lab, "from labkit.practice.project.findings import judge_here")
+    run_cell(lab, f"entries = judge_here({milestone.number})")
+    while entry := run_cell(lab, "print(next(entries, ''))"):
         notify(entry)
     return Findings.from_answers(lab.answers())

@@ -22,7 +22,6 @@ from labkit.practice.project.traffic import expect_no_loss, measure
 from labkit.practice.project.trial import START_S, Trial
 from labkit.practice.project.writes import expect_survival, ledger_of
 
-REDIS_PING = r"(printf 'PING\r\nQUIT\r\n'; sleep 0.3) | timeout {wait_s} nc {host} {port}"
 _HEALTH_TIMEOUT_S = 30.0
 
 
@@ -47,6 +46,7 @@ def require_shared_data(trial: Trial) -> None:
 @file_requirement("compose.yaml describes {services}", is_gate=True)
 def has_compose_file(trial: ComposeTrial) -> bool:
     trial.load()
+    trial.require_build()
     return True
 
 
@@ -59,7 +59,7 @@ def has_stack_file(trial: StackTrial) -> bool:
 def _publishes_port(trial: ComposeTrial) -> Verdict:
     ports = trial.published_ports(trial.entry)
     hint = f'In `ports`, the host\'s port comes first: "8000:{trial.entry_port}".'
-    if not (ports or trial.app.is_poll) and any(map(trial.published_ports, trial.services)):
+    if not ports and any(map(trial.published_ports, trial.services)):
         hint = "If visitors come through a proxy, name that as `entry` in labkit.toml."
     return expect(
         trial.entry_port in ports,
@@ -70,7 +70,7 @@ def _publishes_port(trial: ComposeTrial) -> Verdict:
 
 
 @requirement(
-    "It starts, and {page} answers on a published port", in_files=_publishes_port, is_gate=True
+    "It starts, and {health} answers on a published port", in_files=_publishes_port, is_gate=True
 )
 def publishes(trial: ComposeTrial) -> Verdict:
     trial.deploy()
@@ -79,31 +79,13 @@ def publishes(trial: ComposeTrial) -> Verdict:
 
 def expect_steady_answers(trial: Trial, hint: str) -> Verdict:
     """Send many requests, unless the entry is a proxy that keeps the health path to itself."""
-    if trial.app.is_poll:
-        return trial.expect_available(trial.url, hint)
     if trial.entry != trial.app.service and trial.request().exit_code:
         return expect(True, expected="an answer", found="an answer")
-    arguments = ["--header", f"Host:{trial.host}", trial.url + trial.home]
+    arguments = ["--header", f"Host:{trial.host}", trial.url + trial.app.health]
     return trial.expect_available(shlex.join(arguments), hint)
 
 
-@requirement("A vote is stored in Redis", only="poll", is_gate=True)
-def uses_redis(trial: Trial) -> Verdict:
-    ledger_of(trial).write()
-    eventually(lambda: expect(trial.shell("redis"), expected="", found=""), START_S / 3)
-    keyspace = trial.shell("redis")(["redis-cli", "info", "keyspace"]).stdout
-    if "Keyspace" not in keyspace:
-        raise CannotJudge(
-            "redis-cli cannot read your Redis",
-            hint="if it has a password, give its container that in the variable REDISCLI_AUTH",
-        )
-    hint = "Give web the variable REDIS_HOST, with the value redis."
-    if any(container.env.get("REDIS_HOST") for container in trial.containers("web")):
-        hint = "The application must store the votes in the server that REDIS_HOST names."
-    return expect("keys=" in keyspace, expected="a key after a vote", found="none", hint=hint)
-
-
-@requirement("A write can be read back", only="own", is_gate=True)
+@requirement("A write can be read back", is_gate=True)
 def reads_back(trial: Trial) -> bool:
     ledger_of(trial).write()
     return True
@@ -153,17 +135,21 @@ def is_replicated(trial: Trial) -> Verdict:
 # -- its data ------------------------------------------------------------------------------------
 
 
-def _states_no_port(trial: ComposeTrial) -> Iterator[Verdict]:
+@file_requirement("{store} publishes no port")
+def is_store_private(trial: ComposeTrial) -> Iterator[Verdict]:
     for store in stores_of(trial):
         ports = trial.services[store].get("ports") or ()
         # For a developer's own tools, a port on loopback is a usual and harmless choice.
-        is_local = not trial.app.is_poll and all(p.get("host_ip") == "127.0.0.1" for p in ports)
+        is_local = all(p.get("host_ip") == "127.0.0.1" for p in ports)
         is_on_host = trial.services[store].get("network_mode") == "host"
-        yield _expect_private(trial, [] if is_local or not ports else [f"{store} has `ports`"])
-        yield _expect_private(trial, [f"{store} has the host's network"] if is_on_host else [])
+        exposures = [] if is_local else [f"{store} has `ports`"]
+        exposures += [f"{store} has the host's network"] if is_on_host else []
+        trial.blame([store] if exposures else [], "ports", "network_mode")
+        yield expect_private(trial, exposures)
 
 
-def _expect_private(trial: ComposeTrial, exposures: list[str]) -> Verdict:
+def expect_private(trial: ComposeTrial, exposures: list[str]) -> Verdict:
+    """Return the verdict on the ways in which a store is open to the host."""
     return expect(
         not exposures,
         expected=trial.say("only other services reach {store}"),
@@ -172,32 +158,15 @@ def _expect_private(trial: ComposeTrial, exposures: list[str]) -> Verdict:
     )
 
 
-@requirement("{store} publishes no port", in_files=_states_no_port)
-def is_store_private(trial: ComposeTrial) -> Verdict | bool:
-    if not trial.app.is_poll:
-        return True
-    ports = {"6379"}  # a port of another service can expose it too
-    for container in trial.world.containers(all=False):
-        for bindings in (container.details["NetworkSettings"].get("Ports") or {}).values():
-            ports.update(binding["HostPort"] for binding in bindings or ())
-    pings = {port: REDIS_PING.format(host="127.0.0.1", port=port, wait_s=3) for port in ports}
-    probes = [f"{ping} | sed 's/^/{port} /' &" for port, ping in pings.items()]
-    replies = [line.split() for line in trial.visit(f"{' '.join(probes)} wait").stdout.splitlines()]
-    exposed = sorted({words[0] for words in replies if words[1:2] in (["+PONG"], ["-NOAUTH"])})
-    return _expect_private(trial, [f"Redis answers on the host's port {p}" for p in exposed])
-
-
 def _storage_hint(trial: ComposeTrial | KubeTrial) -> str:
     storage = "PersistentVolumeClaim" if isinstance(trial, KubeTrial) else "named volume"
-    if trial.app.is_poll:
-        return f"Redis must save to /data, and a {storage} must be mounted there."
     holder = trial.say("{store}" if trial.app.stores else "{service}")
     return f"A {storage} must be mounted at the very directory to which {holder} writes its data."
 
 
 def _has_storage(trial: ComposeTrial | KubeTrial) -> Verdict:
     ledger_of(trial)  # it does not apply without writes
-    holders = [*trial.app.stores, *([] if trial.app.is_poll else [trial.app.service])]
+    holders = [*trial.app.stores, trial.app.service]
     if isinstance(trial, KubeTrial):
         keys = ("persistentVolumeClaim", "volumeClaimTemplates")
         has_storage = any(values_of([trial.workloads[name] for name in holders], *keys))
@@ -212,12 +181,12 @@ def _has_storage(trial: ComposeTrial | KubeTrial) -> Verdict:
     )
 
 
-@requirement("The {writes} survive when {replaced} replaced", in_files=_has_storage)
+@requirement("The writes survive when the containers are replaced", in_files=_has_storage)
 def keeps_data(trial: ComposeTrial | KubeTrial) -> Verdict:
     return expect_survival(trial, trial.replace_data_holders, _storage_hint(trial))
 
 
-@requirement("The {writes} are not in a bind mount")
+@requirement("The writes are not in a bind mount")
 def has_no_bound_data(trial: ComposeTrial) -> Verdict | bool:
     mounts = [mount for item in trial.services.values() for mount in item.get("volumes") or ()]
     if not any(mount["type"] == "bind" and not mount.get("read_only") for mount in mounts):
@@ -229,7 +198,7 @@ def has_no_bound_data(trial: ComposeTrial) -> Verdict | bool:
 
     return expect(
         not expect_survival(trial, start_afresh, ""),
-        expected=trial.say("the {writes} are deleted with the volumes"),
+        expected="the writes are deleted with the volumes",
         found="they are still there",
         hint="A source that begins with ./ is a bind mount. Give a name, and list it in `volumes`.",
     )
@@ -258,17 +227,20 @@ def waits_for_store(trial: ComposeTrial) -> Iterator[Verdict]:
 def _expect_failure_while_idle(trial: ComposeTrial, service: str) -> Verdict:
     config = trial.running(service)[0].details["Config"]
     test = (config.get("Healthcheck") or {}).get("Test") or []
-    environment = () if trial.app.is_poll else config.get("Env") or ()
+    environment = config.get("Env") or ()
     return expect_failing_health_check(trial.world, config["Image"], test, {}, env=environment)
 
 
 @requirement("{store} is not healthy before it listens")
 def tests_store(trial: ComposeTrial) -> Iterator[Verdict]:
     for store in stores_of(trial):
-        hint = f"Give {store} a health check that asks its server, as `pg_isready` does."
-        if trial.app.is_poll:
-            hint = "Give redis a health check that runs `redis-cli -e ping`."
-        yield replace(_expect_failure_while_idle(trial, store), hint=hint)
+        hint = (
+            f"Give {store} a health check that asks its server, as `pg_isready` and "
+            "`redis-cli -e ping` do."
+        )
+        verdict = _expect_failure_while_idle(trial, store)
+        trial.blame([] if verdict else [store], "healthcheck")
+        yield replace(verdict, hint=hint)
 
 
 def _has_restart_policy(trial: ComposeTrial) -> Verdict:
@@ -304,7 +276,7 @@ def restarts(trial: ComposeTrial) -> Verdict:
     return verdict
 
 
-def _health_status(trial: ComposeTrial) -> int:
+def health_status(trial: ComposeTrial) -> int:
     """Run the health check of the application's service, and return its exit status."""
     container = trial.running(trial.app.service)[0]
     form, *command = (container.details["Config"].get("Healthcheck") or {}).get("Test") or ["NONE"]
@@ -314,34 +286,24 @@ def _health_status(trial: ComposeTrial) -> int:
     return trial.attempt(line, timeout_s=_HEALTH_TIMEOUT_S).exit_code
 
 
-def _expect_healthy(trial: ComposeTrial) -> Verdict:
+def expect_healthy(trial: ComposeTrial) -> Verdict:
+    """Return whether the health check of the application's service passes."""
+
     def passes() -> Verdict:
-        status = _health_status(trial)
+        status = health_status(trial)
         hint = "The image lacks that program." if status in (126, 127) else ""
         expected = "it passes while the application works"
         return expect(not status, expected=expected, found="it fails", hint=hint, final=bool(hint))
 
     trial.page()
     # A proxy may answer before the service that has just been restarted does.
-    return passes() or eventually(passes, 0 if trial.app.is_poll else START_S / 4)
+    return passes() or eventually(passes, START_S / 4)
 
 
-@requirement("The health check of web passes, and fails while Redis is down", only="poll")
-def notices_outage(trial: ComposeTrial) -> Verdict:
-    if not (verdict := _expect_healthy(trial)):
-        return verdict
-    trial.compose("stop redis")
-    has_failed = _health_status(trial)
-    hint = "Request /healthz, and exit with an error unless its status is 200."
-    if not has_failed and not trial.request("/healthz").exit_code:
-        hint = "The application's /healthz must fail while Redis is down."
-    return expect(has_failed, expected="it fails without Redis", found="it passes", hint=hint)
-
-
-@requirement("The health check of {service} passes, and fails unless it listens", only="own")
+@requirement("The health check of {service} passes, and fails unless it listens")
 def tests_service(trial: ComposeTrial) -> Verdict:
     hint = f"Request {trial.app.health}, and exit with an error unless its status is 200."
-    verdict = _expect_healthy(trial)
+    verdict = expect_healthy(trial)
     return verdict and replace(_expect_failure_while_idle(trial, trial.app.service), hint=hint)
 
 

@@ -8,7 +8,6 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
-from typing import cast
 
 from labkit.base.polling import wait_until
 from labkit.base.types import JsonDict
@@ -26,12 +25,6 @@ from labkit.practice.project.trial import REQUEST_S, Trial
 from labkit.practice.project.writes import require_no_rate_limit, scenario_of
 
 _PAUSE_S, _LOAD_S, _DISTURB_S = 0.05, 600.0, 780.0
-_TRAFFIC = """rm -f /tmp/stop /tmp/done
-(sent=0; until [ -e /tmp/stop ] && [ $sent -ge {minimum} ]; do
-    sent=$((sent + 1)); second=$(date +%s)
-    if timeout 10 wget -qO /dev/null {url}; then echo $second answered
-    else echo $second failed; sent={minimum}; fi; sleep 0.05
-done > /tmp/requests; touch /tmp/done) < /dev/null > /dev/null 2>&1 &"""
 
 
 @contextmanager
@@ -47,9 +40,8 @@ def measure(trial: Trial, service: str, namespace: str = "default") -> Iterator[
         trial.request()
     rate = 1 / (time.monotonic() - started + _PAUSE_S)
     body = LoadBody(service=service, namespace=namespace, rate=rate, timeout=REQUEST_S)
-    if not trial.app.is_poll:
-        body |= trial.app.load_options()
-        body["rate"] = min(rate, trial.app.requests.get("rate", rate))
+    body |= trial.app.load_options()
+    body["rate"] = min(rate, trial.app.requests.get("rate", rate))
     if scenario := scenario_of(trial):
         body["scenario"] = body["scenario"].copy()
         del body["scenario"]["read"]
@@ -69,7 +61,8 @@ def measure(trial: Trial, service: str, namespace: str = "default") -> Iterator[
             yield result
             wait_until(has_enough, _LOAD_S, every_s=0.2)
         finally:
-            result.update(lab.json("POST", f"{load.path}/stop"))
+            trial.loads.append(lab.json("POST", f"{load.path}/stop"))
+            result.update(trial.loads[-1])
 
 
 def expect_no_loss(load: JsonDict, hint: str) -> Verdict:
@@ -85,25 +78,6 @@ def expect_no_loss(load: JsonDict, hint: str) -> Verdict:
     return replace(verdict, found="\n".join([verdict.found, *sentences]))
 
 
-@contextmanager
-def record_requests(trial: Trial, url: str) -> Iterator[list[tuple[int, str]]]:
-    """Request `url` during the block, and until enough were sent or one has failed.
-
-    Unlike `measure`, it can address one Pod, also after that has left its Service.
-    The list then has the Unix time at which each was sent, and `answered` or `failed`.
-    """
-    requests: list[tuple[int, str]] = []
-    trial.visit(_TRAFFIC.format(url=url, minimum=REQUESTS))
-    try:
-        yield requests
-    finally:
-        # The dots keep the connection from timing out while a slow page gets its requests.
-        script = "touch /tmp/stop; until [ -e /tmp/done ]; do echo . >&2; sleep 0.1; done"
-        for line in trial.visit(f"{script}; cat /tmp/requests").stdout.splitlines():
-            second, result = line.split()
-            requests.append((int(second), result))
-
-
 def disturb(trial: Trial, arguments: Sequence[str]) -> LoadSummary:
     """Return the result of `labkit load ARGUMENTS`."""
     line = shlex.join(["load", *arguments])
@@ -115,7 +89,8 @@ def disturb(trial: Trial, arguments: Sequence[str]) -> LoadSummary:
     if not result.stdout:
         require_no_rate_limit(" ".join(tail(result.stderr, 3).split()))
         raise Unmet(tail(result.stderr, 3), "an application that works before it is disturbed")
-    return cast(LoadSummary, json.loads(result.stdout))
+    trial.loads.append(json.loads(result.stdout))
+    return trial.loads[-1]
 
 
 def _why_inconclusive(load: LoadSummary) -> tuple[str, str]:

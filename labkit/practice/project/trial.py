@@ -7,6 +7,7 @@ import shlex
 from collections.abc import Iterable, Sequence
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 from labkit.base.errors import LabkitError
 from labkit.client.selection import Selection
@@ -19,6 +20,7 @@ from labkit.lessons.checks.state.images import image_ids
 from labkit.lessons.checks.state.world import World
 from labkit.load.application import FILE, Application, Build
 from labkit.load.exchange import Target
+from labkit.load.results import LoadSummary
 from labkit.practice.drills.instances import Shell
 from labkit.practice.project.builds import base_images, download_failure
 from labkit.practice.project.members import Member, member_of_container
@@ -30,6 +32,13 @@ START_S = 60.0
 REQUEST_S = 10.0
 _MAX_REFUSALS = 30
 _MAX_FINDINGS = 4
+
+
+class Setting(NamedTuple):
+    """A part of a service's definition, by the keys that may hold it, the most exact first."""
+
+    service: str
+    keys: tuple[str, ...]
 
 
 class Trial(Runner):
@@ -48,6 +57,14 @@ class Trial(Runner):
         self.entry = application.service
         """The service that gets a visitor's requests in this kind of trial."""
         self.url = ""
+        self.blamed: list[Setting] = []
+        """The settings that requirements have found at fault, so that a report can show them."""
+        self.loads: list[LoadSummary] = []
+        """The results of the runs of `load` so far."""
+
+    def blame(self, services: Iterable[str], *keys: str) -> None:
+        """Record that a setting of these services must change."""
+        self.blamed += [Setting(service, keys) for service in services]
 
     def say(self, text: str) -> str:
         """Return a hint with the application's names in place of `{service}` and the like."""
@@ -56,8 +73,7 @@ class Trial(Runner):
     @property
     def unreachable_hint(self) -> str:
         """What to try if everything runs, but no request arrives."""
-        where = "" if self.app.is_poll else f", as {FILE} says"
-        return f"The application must listen on 0.0.0.0, port {self.app.port}{where}."
+        return f"The application must listen on 0.0.0.0, port {self.app.port}, as {FILE} says."
 
     # -- files and images ------------------------------------------------------------------------
 
@@ -135,10 +151,14 @@ class Trial(Runner):
         """Start the application."""
         self.start_container()
 
-    def start_container(self, options: str = "") -> None:
-        """Start the image, in place of the trial's previous container."""
+    def remove(self) -> None:
+        """Remove the application's containers, so that another trial can have its ports."""
         if self.world.find(self.name):
             self.run(f"docker rm -f {self.name}")
+
+    def start_container(self, options: str = "") -> None:
+        """Start the image, in place of the trial's previous container."""
+        self.remove()
         line = f"docker run -d --name {self.name} -p 8000:{self.app.port} {options}"
         self.run(f"{line.strip()} {self.image}")
 
@@ -255,11 +275,6 @@ class Trial(Runner):
         return response
 
     @property
-    def home(self) -> str:
-        """The path that shows whether the application answers."""
-        return "/" if self.app.is_poll else self.app.health
-
-    @property
     def host(self) -> str:
         """The host name of the requests, on which a server may insist."""
         scenario = self.app.scenario
@@ -270,17 +285,20 @@ class Trial(Runner):
         if not (address := self.address()):
             return ExecResult(1, "", "")
         self.url = f"http://{address}"
-        if not self.app.is_poll:
-            options = f"--header {shlex.quote(f'Host:{self.host}')} {options}"
-        return self.fetch(self.url + (path or self.home), options)
+        options = f"--header {shlex.quote(f'Host:{self.host}')} {options}"
+        return self.fetch(self.url + (path or self.app.health), options)
 
     def is_answer(self, response: ExecResult) -> bool:
         """Return whether a response shows that the application serves."""
         status = re.search(r"server returned error: \S+ (\d)\d\d", response.stderr)
         if self.entry != self.app.service:  # a proxy need not pass the health path on
             return not response.exit_code or bool(status and status[1] == "4")
-        is_without_store = not self.app.is_poll and self.app.stores and not self.has_store()
-        return not response.exit_code or bool(is_without_store and status and status[1] == "5")
+        return not response.exit_code or bool(self.lacks_store and status and status[1] == "5")
+
+    @property
+    def lacks_store(self) -> bool:
+        """Whether the application needs a store that this kind of trial does not run."""
+        return bool(self.app.stores) and not (self.app.standalone or self.has_store())
 
     def has_store(self) -> bool:
         """Return whether this kind of trial runs the application's stores."""
@@ -293,10 +311,8 @@ class Trial(Runner):
         def has_answered() -> Verdict:
             response = self.request(path)
             responses.append(response)
-            is_store_up = not self.has_store() or all(map(self.shells, self.app.stores))
-            # Redis is ready at once, but a database may first have to create its files.
-            is_settled = is_store_up if self.app.is_poll else " 404 " in response.stderr
-            if "server returned error" in response.stderr and is_settled:
+            # A status of 500 or above may last until a database has created its files.
+            if " 404 " in response.stderr:
                 refusals.append(response)
             is_answer = self.is_answer(response)
             is_final = not is_answer and (len(refusals) > _MAX_REFUSALS or self.has_ended())
@@ -310,7 +326,7 @@ class Trial(Runner):
         response = self.response(path)
         if not self.is_answer(response):
             problem = f"{response.stderr}{self.diagnosis()}"
-            raise Unmet(problem, f"status 200 for GET {path or self.home}")
+            raise Unmet(problem, f"status 200 for GET {path or self.app.health}")
         return response.stdout
 
     def expect_available(self, arguments: str, hint: str) -> Verdict:

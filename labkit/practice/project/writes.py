@@ -7,7 +7,7 @@ import json
 import shlex
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import TypeVar
@@ -18,11 +18,12 @@ from labkit.commands.lab.scenario_variables import with_variables
 from labkit.lessons.checks.checks import Verdict, eventually, expect
 from labkit.lessons.checks.state.errors import CannotJudge
 from labkit.load import refusals
-from labkit.load.application import FILE
+from labkit.load.application import FILE, POLL_REQUIREMENTS
 from labkit.load.connections import Connections
 from labkit.load.exchange import Target
 from labkit.load.reader import ReadJob, ReadResult, read_back
 from labkit.load.request import ids, new_id_prefix
+from labkit.load.results import LoadSummary
 from labkit.load.scenario import Scenario
 from labkit.load.session import SETUP, Session
 from labkit.load.writes import State, Write, write_of
@@ -56,14 +57,30 @@ class Ledger(ABC):
     def expect_kept(self, hint: str) -> Verdict:
         """Return whether everything that `write` has stored is still there."""
 
+    @abstractmethod
+    def load_arguments(self) -> list[str]:
+        """Return the arguments with which `load` writes."""
+
+    def expect_counted(self, load: LoadSummary) -> Iterator[Verdict]:
+        """Judge the writes of a run with `load_arguments`, if `load` cannot read them back."""
+        yield from ()
+
 
 def ledger_of(trial: Trial) -> Ledger:
-    """Return an empty ledger. Raises NotApplicable if the application takes no writes."""
-    if trial.app.is_poll:
+    """Return an empty ledger.
+
+    Raises NotApplicable if the application takes no writes, or CannotJudge if they are unknown.
+    """
+    if scenario := scenario_of(trial):
+        return MarkedWrites(trial, scenario)
+    if trial.app.requirements == POLL_REQUIREMENTS:
         return Votes(trial)
-    if not (scenario := scenario_of(trial)):
-        raise NotApplicable(f"{FILE} names no request that writes")
-    return MarkedWrites(trial, scenario)
+    if trial.app.stores or trial.app.data_directory:
+        raise CannotJudge(
+            f"{FILE} names a store, but no request that writes to it",
+            hint="`labkit project start` records `write` and `read`",
+        )
+    raise NotApplicable(f"{FILE} names no request that writes")
 
 
 def scenario_of(trial: Trial) -> Scenario | None:
@@ -114,6 +131,21 @@ class Votes(Ledger):
         totals, expected = self.totals(), f"the totals {self.expected}"
         return expect(totals == self.expected, expected=expected, found=totals, hint=hint)
 
+    def load_arguments(self) -> list[str]:
+        self.expected = self.totals()
+        return ["--path", "/", "-d", self.form(self.expected), "--rate", "10"]
+
+    def expect_counted(self, load: LoadSummary) -> Iterator[Verdict]:
+        counted = sum(self.totals().values()) - sum(self.expected.values())
+        is_complete = counted >= load["answered"]
+        self.trial.blame(() if is_complete else self.trial.app.stores, "args", "command")
+        yield expect(
+            is_complete,
+            expected=f"all {load['answered']} confirmed votes are counted",
+            found=f"only {max(counted, 0)} are",
+            hint="Redis must write each vote to its volume before it answers: see `--appendonly`.",
+        )
+
 
 class MarkedWrites(Ledger):
     """Writes that each carry an ID, and are read back as `load --read` does."""
@@ -153,6 +185,9 @@ class MarkedWrites(Ledger):
         result = self._read(self._stored)
         found = _absence(result, self._stored)
         return expect(not result.absent, expected=expected, found=found, hint=hint)
+
+    def load_arguments(self) -> list[str]:
+        return ["--scenario", FILE]
 
     def _acknowledged(self) -> Write:
         """Repeat a write while the application may still be starting. Raises Unmet."""

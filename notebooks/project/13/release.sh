@@ -1,7 +1,9 @@
 #!/bin/sh
 # Tests the commit that is checked out, pushes its image to $REGISTRY, and releases it.
 set -eu
-image=${REGISTRY:?must name a registry, such as localhost:5000}/poll:$(git rev-parse --short HEAD)
+: "${REGISTRY:?must name a registry, such as localhost:5000}"
+# An account's name may have capitals, but an image's must be in lower case.
+image=$(echo "$REGISTRY" | tr '[:upper:]' '[:lower:]')/poll:$(git rev-parse --short HEAD)
 
 echo "Testing $image"
 docker build -q -t "$image" .
@@ -9,4 +11,5 @@ docker run --rm "$image" python -c "import app; assert app.app.test_client().get
 
 echo "Releasing $image"
 docker push -q "$image"
-helm upgrade --install poll ./chart --namespace poll --create-namespace --set image="$image" --wait --timeout 2m
+# The namespace must exist: an account that may change only this application cannot create it.
+helm upgrade --install poll ./chart --namespace poll --set image="$image" --wait --timeout 2m
