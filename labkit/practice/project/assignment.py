@@ -13,12 +13,12 @@ from labkit.base.errors import Conflict, SystemFailure
 from labkit.client.selection import Selection
 from labkit.lessons.checks.checks import Verdict, expect
 from labkit.lessons.checks.state.world import World
-from labkit.load.application import POLL
 from labkit.practice.project.check import check_behaviour
 from labkit.practice.project.files import files_after, files_of
 from labkit.practice.project.findings import Findings, judge_here
 from labkit.practice.project.milestones import LIMITS, MILESTONES, Milestone
 from labkit.practice.project.runner import is_lab_disposable
+from labkit.practice.project.upgrade import describe_poll
 from labkit.records.course.judged_by import is_added_since
 from labkit.records.course.notebook_file import notebook_cell, notebook_text
 from labkit.records.course.private_content import INSTRUCTOR_TAG
@@ -72,6 +72,7 @@ for name, data in {files!r}.items():
 def examine(number: int) -> None:
     """Check the directory `project`, and record the findings. Raises LabkitError."""
     Findings().record()  # earlier findings must not stand for a check that fails to run
+    describe_poll(Path("project"))
     if is_lab_disposable():
         for entry in judge_here(number):
             print(entry)
@@ -100,10 +101,9 @@ def judge_milestone(world: World, number: int) -> list[Verdict]:
         raise world.not_gradable(f"the milestone does not apply: {findings.exemption}")
     milestone = MILESTONES[number - 1]
     requirements = {item.name: item for item in (*milestone.preconditions, *milestone.goals)}
-    names = {item.check(POLL).title: name for name, item in requirements.items()} | findings.names
     verdicts = []
     for title, problem in findings.problems.items():
-        requirement = requirements.get(names.get(title, ""))
+        requirement = requirements.get(findings.names.get(title, ""))
         added_after = milestone.release_without(requirement) if requirement else ""
         if is_added_since(world.release, added_after):
             continue

@@ -40,6 +40,7 @@ from labkit.practice.project.check import check_project
 from labkit.practice.project.findings import Findings
 from labkit.practice.project.milestones import MILESTONES, Milestone
 from labkit.practice.project.release import SCRIPT
+from labkit.practice.project.upgrade import describe_poll
 from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import course_files
 
@@ -156,7 +157,12 @@ def milestone_of(call: Call) -> Milestone:
 
 def _directory(call: Call) -> Path:
     given, cwd = call.flags["dir"], call.cwd.absolute()
-    return (cwd / Path(given).expanduser()).resolve() if given else files.default_directory(cwd)
+    directory = (
+        (cwd / Path(given).expanduser()).resolve() if given else files.default_directory(cwd)
+    )
+    if files.is_poll(directory):
+        describe_poll(directory)
+    return directory
 
 
 def start(call: Call) -> None:
@@ -164,8 +170,7 @@ def start(call: Call) -> None:
     directory, cwd = _directory(call), call.cwd.resolve()
     if not call.flags["dir"] and draft.is_repository(cwd) and not files.is_in_course(cwd):
         directory = described_directory(cwd) or cwd
-    if (directory / FILE).exists():
-        read_application(directory)
+    if (directory / FILE).exists() and not read_application(directory).requirements:
         say(call, f"Your project is in {directory}", f"{FILE} describes it.")
     elif draft.is_repository(directory) and not files.is_poll(directory):
         _describe(call, directory)
@@ -292,7 +297,7 @@ def _wrapped(text: str) -> str:
 def catch_up(call: Call) -> None:
     """Run `project catch-up`."""
     milestone, directory = milestone_of(call), _directory(call)
-    if (directory / FILE).exists():
+    if (directory / FILE).exists() and not read_application(directory).requirements:
         raise Conflict(
             f"cannot catch up: the solutions are the poll's, and {directory} is not",
             hint=f"read them with: {program(call)} project solution {max(milestone.number - 1, 1)}",
@@ -310,13 +315,13 @@ def hint(call: Call) -> None:
     chapter = chapter_title(milestone.chapter) or milestone.chapter
     application = read_application(_directory(call))
     names = ", ".join(f"`{name}`" for name in files.files_of(milestone.number))
-    edits = f"One solution writes or changes only {names}. " if application.is_poll else ""
-    goals = [item for item in milestone.goals if item.is_for(application)]
+    edits = f"One solution writes or changes only {names}. " if application.requirements else ""
+    goals = milestone.goals_of(application)
     say(
         call,
         f"Milestone {milestone.number} applies chapter {chapter}.",
         f"{edits}The check looks for this:",
-        *(f"- {goal.check(application).title}" for goal in goals),
+        *(f"- {goal.title_for(application)}" for goal in goals),
     )
 
 

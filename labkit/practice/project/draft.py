@@ -8,7 +8,6 @@ import re
 from collections import defaultdict
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +16,7 @@ from labkit.base.files.text_files import read_text
 from labkit.base.types import JsonDict
 from labkit.host.image.builder.dockerfile import instructions
 from labkit.host.image.builder.dockerfile.parser import parse
-from labkit.load.application import EXAMPLES, POLL, repository_of
+from labkit.load.application import EXAMPLES, Application, repository_of
 from labkit.load.scenario_table import parse_scenario
 from labkit.practice.project.compose import compose_file
 from labkit.practice.project.kubernetes import KubeTrial
@@ -98,7 +97,7 @@ def observe(directory: Path, notify: Callable[[str], None]) -> dict[str, Any]:
 def _add_from_objects(directory: Path, fields: dict[str, Any], *, knows_service: bool) -> None:
     """Add what only the Kubernetes objects show. Their name for the image counts."""
     places = {"manifests": (fields.get("manifests", "k8s"),), "chart": fields.get("chart", "chart")}
-    provisional = replace(POLL, image=fields["image"], **places)
+    provisional = Application(fields["image"], "", 0, "", "", {}, **places)
     objects = KubeTrial(directory, provisional).stated_objects()
     if secrets := _secret_files(directory, objects):
         fields["secrets"] = secrets

@@ -63,6 +63,7 @@ class Ledger(ABC):
 
     def expect_counted(self, load: LoadSummary) -> Iterator[Verdict]:
         """Judge the writes of a run with `load_arguments`, if `load` cannot read them back."""
+        del load
         yield from ()
 
 

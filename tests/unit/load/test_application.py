@@ -3,7 +3,7 @@
 import pytest
 
 from labkit.base.errors import InvalidParameter
-from labkit.load.application import POLL, Build, described_directory, read_application
+from labkit.load.application import Build, described_directory, read_application
 from labkit.load.options import parse_options
 
 SHORTEST = 'image = "orders"\nservice = "api"\nport = 3000\nhealth = "/ready"\n'
@@ -15,9 +15,14 @@ def read(directory, text, encoding="utf-8"):
     return read_application(directory)
 
 
-def test_a_project_without_the_file_is_the_poll(tmp_path):
-    assert read_application(tmp_path) is POLL
-    assert not read(tmp_path, SHORTEST.replace("orders", "poll")).is_poll
+def test_a_project_without_the_file_is_refused(tmp_path):
+    with pytest.raises(InvalidParameter, match=r"there is no labkit\.toml"):
+        read_application(tmp_path)
+
+
+def test_a_compose_service_may_have_capitals(tmp_path):
+    application = read(tmp_path, SHORTEST.replace("api", "WebApp") + 'compose = "deploy/c.yaml"')
+    assert (application.entry, application.compose) == ("WebApp", ("deploy/c.yaml",))
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
@@ -47,7 +52,8 @@ def test_stores_builds_and_the_names_of_images(tmp_path):
     [
         ("helth = 1", "did you mean health"),
         ("entry = proxy", "quotation marks"),
-        ('store = "db"', "`write` is missing"),
+        ('standalone = "no"', "true or false"),
+        ('requirements = "requirements.txt"', "the course's poll"),
         ('write = "POST /"\nread = "/"', "must contain {{id}}"),
         ('write = "/orders {{id}}"\nread = "/"', "a method, a path"),
         ('write = "PUT /{{id}}"', "`read` is missing"),

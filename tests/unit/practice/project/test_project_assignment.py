@@ -14,12 +14,15 @@ from labkit.instructor.authoring.exercise.release import release_exercise
 from labkit.lessons.checks.checks import evaluate
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.state.world import World
-from labkit.load.application import POLL
+from labkit.load.application import read_application
 from labkit.practice.project.assignment import judge_milestone, write_exercise
 from labkit.practice.project.milestones import MILESTONES, Milestone
+from labkit.records.course.course_directory import builtin_course
 from tests.lab.practice.project.project_answers import WRONG
 
 ROLLOUT = MILESTONES[7]
+POLL = read_application(builtin_course() / "notebooks/project/start")
+NAMES = {item.title_for(POLL): item.name for m in MILESTONES for item in m.requirements(POLL)}
 
 
 def titles_of(milestone: Milestone) -> list[str]:
@@ -63,7 +66,9 @@ def test_only_the_new_requirements_earn_points(
 ) -> None:
     titles = titles_of(ROLLOUT)
     findings = problems and dict(zip(titles, problems, strict=True))
-    result = evaluate(exercise.checks[0], World(Mock(), answers={"findings": findings}))
+    result = evaluate(
+        exercise.checks[0], World(Mock(), answers={"names": NAMES, "findings": findings})
+    )
     assert (result.state, result.score) == (state, pytest.approx(score))
 
 
@@ -71,7 +76,7 @@ def test_only_the_new_requirements_earn_points(
 def test_any_unmet_requirement_rules_out_full_marks(milestone: Milestone) -> None:
     met = dict.fromkeys(titles_of(milestone), "")
     for title in met:
-        world = World(Mock(), answers={"findings": met | {title: "no"}})
+        world = World(Mock(), answers={"names": NAMES, "findings": met | {title: "no"}})
         verdicts = judge_milestone(world, milestone.number)
         assert [verdict.expected for verdict in verdicts if not verdict.passed] == [title]
 
@@ -86,17 +91,17 @@ def test_any_unmet_requirement_rules_out_full_marks(milestone: Milestone) -> Non
     ],
 )
 def test_an_added_requirement_costs_only_later_work_points(release, problem, passed) -> None:
-    added = "Redis is not healthy before it listens"
+    added = "redis is not healthy before it listens"
     findings = dict.fromkeys(titles_of(MILESTONES[4]), "")
-    findings |= {"web waits until Redis is healthy": "no", added: problem}
-    world = World(Mock(), answers={"findings": findings})
+    findings |= {"web waits until redis is healthy": "no", added: problem}
+    world = World(Mock(), answers={"names": NAMES, "findings": findings})
     world.release = release
     assert [verdict.passed for verdict in judge_milestone(world, 5)] == passed
 
 
 def test_a_requirement_that_was_not_judged_gives_no_mark(exercise: Exercise) -> None:
     findings = dict.fromkeys(titles_of(ROLLOUT))
-    world = World(Mock(), answers={"findings": findings, "undecided": "no node:22"})
+    world = World(Mock(), answers={"names": NAMES, "findings": findings, "undecided": "no node:22"})
     result = evaluate(exercise.checks[0], world)
     assert (result.outcome, result.problem) == ("not judged", "no node:22")
 
@@ -120,7 +125,7 @@ def test_work_of_the_last_release_is_marked_on_as_many_goals_as_before(number, c
         item.check(POLL).title: "no" if milestone.release_without(item) == "0.10.0" else ""
         for item in milestone.requirements(POLL)
     }
-    world = World(Mock(), answers={"findings": findings})
+    world = World(Mock(), answers={"names": NAMES, "findings": findings})
     world.release = "0.10.0"
     assert [verdict.passed for verdict in judge_milestone(world, number)] == [True] * count
 
@@ -128,7 +133,9 @@ def test_work_of_the_last_release_is_marked_on_as_many_goals_as_before(number, c
 @pytest.mark.parametrize(("release", "passed"), [("0.11.0", [True]), ("", [True, False])])
 def test_an_outage_costs_only_later_work_the_last_milestone(release, passed) -> None:
     *earlier, outage = titles_of(MILESTONES[13])
-    world = World(Mock(), answers={"findings": dict.fromkeys(earlier, "") | {outage: "no"}})
+    world = World(
+        Mock(), answers={"names": NAMES, "findings": dict.fromkeys(earlier, "") | {outage: "no"}}
+    )
     world.release = release
     assert [verdict.passed for verdict in judge_milestone(world, 14)] == passed
 
@@ -141,6 +148,8 @@ def test_titles_with_other_names_earn_the_same_points(exercise: Exercise) -> Non
 
 
 def test_a_milestone_that_does_not_apply_is_left_to_the_instructor(exercise: Exercise) -> None:
-    world = World(Mock(), answers={"findings": {}, "exemption": "it has one replica"})
+    world = World(
+        Mock(), answers={"names": NAMES, "findings": {}, "exemption": "it has one replica"}
+    )
     result = evaluate(exercise.checks[0], world)
     assert (result.outcome, "one replica" in result.problem) == ("not judged", True)

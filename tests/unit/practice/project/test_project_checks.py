@@ -13,12 +13,12 @@ from labkit.base.errors import InvalidParameter
 from labkit.client.selection import Selection
 from labkit.lessons.checks.state.errors import CannotJudge
 from labkit.lessons.progress.store import milestones_done
-from labkit.practice.project import rollout_checks
 from labkit.practice.project.builds import base_images, build_steps, download_failure
 from labkit.practice.project.check import check_files, check_project
 from labkit.practice.project.files import catch_up
 from labkit.practice.project.milestones import MILESTONES
-from labkit.practice.project.rollout_checks import expect_drained
+from labkit.practice.project.poll import rollouts
+from labkit.practice.project.poll.rollouts import expect_drained
 from labkit.practice.project.traffic import expect_passed
 from labkit.practice.project.writes import expect_survival
 from tests.lab.practice.project.own_projects import SOUND, WEAK
@@ -80,6 +80,7 @@ def test_only_a_failed_download_excuses_a_build() -> None:
 @pytest.mark.parametrize(("after", "is_met"), [(1, True), (0, False)])
 def test_the_votes_are_compared_after_redis_was_replaced(after: int, is_met: bool) -> None:
     trial = Mock(**{"page.side_effect": [f'{{"tea": {count}}}' for count in (0, 1, after)]})
+    trial.app.scenario, trial.app.requirements = None, "poll"
     assert bool(expect_survival(trial, trial.replace, "")) == is_met
     assert [call[0] for call in trial.method_calls] == [
         "page",
@@ -197,7 +198,7 @@ def test_only_a_late_answer_proves_that_a_pod_drains():
 )
 def test_without_a_hook_several_pods_must_drain(monkeypatch, lifecycle, seconds_answered, is_met):
     deletions = Mock(side_effect=[[(s - 1, "answered"), (s, "failed")] for s in seconds_answered])
-    monkeypatch.setattr(rollout_checks, "_requests_during_deletion", deletions)
+    monkeypatch.setattr(rollouts, "_requests_during_deletion", deletions)
     trial = Mock(workloads={"web": {"containers": [{"lifecycle": lifecycle}]}})
-    assert bool(rollout_checks.drains.in_lab(trial)) == is_met
+    assert bool(rollouts.drains.in_lab(trial)) == is_met
     assert deletions.call_count == len(seconds_answered)

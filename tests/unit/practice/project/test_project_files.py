@@ -16,7 +16,7 @@ from labkit.base.files.trees import is_executable
 from labkit.base.files.written_files import content_hash
 from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.progress.store import record_milestone
-from labkit.practice.project.check import _copy_project
+from labkit.practice.project.copying import copy_project
 from labkit.practice.project.files import catch_up, default_directory, files_after, files_of
 from labkit.practice.project.milestones import MILESTONES
 from labkit.records.course.course_copy import MARK
@@ -162,7 +162,7 @@ def test_the_check_gets_the_scripts_and_the_links_that_a_grader_gets(tmp_path: P
     (project / "deploy").symlink_to(project / "release.sh")
     (project / "shared").symlink_to(tmp_path)
     notices: list[str] = []
-    _copy_project(project, copy, notices.append)
+    copy_project(project, copy, notices.append)
     assert (copy / "deploy").readlink() == Path("release.sh")
     assert is_executable(copy / "deploy")
     assert not (copy / "shared").is_symlink()
