@@ -55,6 +55,8 @@ _STAGING = ".files"
 """The suffix of the directory from which a student's files are copied into the sandbox."""
 _DPKG = "/var/lib/dpkg"
 """The dpkg database, used to build stand-ins. Only the lab that prepares images sees it."""
+_SERVER_SETTINGS = ("/etc/apache2", "/etc/nginx", "/etc/php")
+"""The stand-in of an installed server takes its packages' files from here, such as mime.types."""
 _KUBE_PROGRAMS = "/opt/kubernetes/bin"
 _INDEX_SOCKET = "/opt/packages.sock"
 _ETC = (
@@ -264,7 +266,9 @@ class LabFactory(BaseLabFactory):
         if not prepare_images:
             binds.append([str(self._images), SHARED_IMAGES, True])
         elif os.path.isdir(_DPKG):
-            binds.append([_DPKG, _DPKG, True])
+            binds += [
+                [path, path, True] for path in filter(os.path.isdir, (_DPKG, *_SERVER_SETTINGS))
+            ]
         cwd = f"{STUDENT_HOME}/{exercise.name}"
         lab_env, shell_env = _environments(exercise, shared=not prepare_images)
         if UPSTREAM_NEED in exercise.needs:

@@ -33,7 +33,7 @@ from labkit.lessons.progress.store import (
 )
 from labkit.load.application import FILE, described_directory, read_application
 from labkit.practice.drills.session import chapter_title, program, say
-from labkit.practice.project import draft, files
+from labkit.practice.project import check_command, draft, files
 from labkit.practice.project.assignment import write_exercise
 from labkit.practice.project.borrowed import borrowed
 from labkit.practice.project.check import check_project
@@ -83,11 +83,12 @@ TABLE = Tree(
         ),
         Command(
             "check",
-            "[OPTIONS] MILESTONE",
-            "Run a temporary instance of the project, and judge it",
+            "[OPTIONS] [MILESTONE]",
+            "Run a temporary instance of the project, and judge it\n\n"
+            "Without a milestone, it judges everything that applies, and writes a report.",
             "cli:check",
-            (1, 1),
-            flags=_DIRECTORY,
+            (0, 1),
+            flags=f"{_DIRECTORY}\n{check_command.FLAGS}",
         ),
         Command(
             "catch-up",
@@ -237,6 +238,9 @@ def list_milestones(call: Call) -> None:
 
 def check(call: Call) -> int:
     """Run `project check`."""
+    if not call.args:
+        return check_command.run(call, _directory(call))
+    check_command.refuse_flags(call)
     milestone, directory = milestone_of(call), _directory(call)
     say(call, f"Checking milestone {milestone.number}, {milestone.title}.")
 

@@ -22,7 +22,7 @@ from labkit.practice.project.manifests import name_of
 from labkit.practice.project.processes import Process, server_processes
 from labkit.practice.project.requirement import requirement
 from labkit.practice.project.runner import Unmet, tail
-from labkit.practice.project.trial import Trial
+from labkit.practice.project.trial import DOCKERFILE, Trial
 from labkit.practice.project.writes import expect_survival, ledger_of
 
 _STOP_S = 8
@@ -149,6 +149,8 @@ def caches_dependencies(trial: Trial) -> Verdict:
         raise NotGradableHere("no step of the build runs a package manager such as pip or npm")
     if all(step.is_cached for step in steps if not step.instruction.startswith("FROM")):
         raise CannotJudge("the check found no source file that the build uses")
+    repeated = [s for s in steps if not (s.is_cached or s.instruction.startswith("FROM"))]
+    trial.blame([DOCKERFILE], repeated[0].instruction)
     return expect_all(
         installations,
         lambda step: step.is_cached,

@@ -22,7 +22,9 @@ from labkit.practice.project.requirement import NotApplicable, Requirement
 from labkit.practice.project.trial import Trial
 from labkit.practice.project.writes import ledger_of
 
-LIMITS = Limits(cell_s=900, total_s=1000, memory_bytes=3 << 30, disk_bytes=2 << 30)
+LIMITS = Limits(
+    cell_s=900, total_s=1000, memory_bytes=3 << 30, disk_bytes=2 << 30, output_bytes=4 << 20
+)
 """The limits of the disposable lab, for the learner's check and for the grader."""
 
 

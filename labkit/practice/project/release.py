@@ -28,7 +28,7 @@ from labkit.practice.project.writes import ledger_of
 SCRIPT = "release.sh"
 REGISTRY_IMAGE = "registry:3"
 _REGISTRY = "localhost:5000"
-_HOOK = "hooks/post-receive"
+HOOK = "hooks/post-receive"
 _KINDS = {
     "Deployment": "deployments.apps",
     "StatefulSet": "statefulsets.apps",
@@ -94,7 +94,7 @@ class ReleaseTrial(KubeTrial):
         ignore = shutil.ignore_patterns(".git")
         shutil.copytree(self.directory, copy, ignore=ignore, ignore_dangling_symlinks=True)
         self.directory = copy
-        for path in filter(Path.exists, (copy / _HOOK, copy / SCRIPT)):
+        for path in filter(Path.exists, (copy / HOOK, copy / SCRIPT)):
             path.chmod(0o700)  # a file that was handed in has lost its mode
         (copy.parent / "git-config").write_text(_GIT_CONFIG, encoding="utf-8")
         self.git("init -b main")
@@ -200,7 +200,7 @@ def _expect_release(
 
 
 def _has_hook(trial: ReleaseTrial) -> bool:
-    trial.require_file(_HOOK)
+    trial.require_file(HOOK)
     trial.load()
     return True
 
@@ -232,7 +232,7 @@ def releases_revert(trial: ReleaseTrial) -> Iterator[Verdict]:
 def _has_script(trial: ReleaseTrial) -> Verdict:
     trial.require_file(SCRIPT)
     return expect(
-        SCRIPT.encode() in (trial.directory / _HOOK).read_bytes(),
+        SCRIPT.encode() in (trial.directory / HOOK).read_bytes(),
         expected=f"the hook runs {SCRIPT}, as a hosted pipeline will",
         found="it does not name it",
     )

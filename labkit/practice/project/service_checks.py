@@ -100,6 +100,7 @@ def all_run(trial: Trial) -> Verdict:
     wait_until(is_decided, 1.5 * START_S, every_s=0.3)
     members = trial.members()
     failing = broken(members) or unsettled(members, time.time())
+    trial.blame(item.name for item in failing)
     states = {"crashed": "crashes", "failed": "has failed", "running": "keeps restarting"}
     found = [f"{item.name} {states.get(item.state, 'does not become ready')}" for item in failing]
     return expect(

@@ -22,7 +22,7 @@ from labkit.load.application import FILE, Application, Build
 from labkit.load.exchange import Target
 from labkit.load.results import LoadSummary
 from labkit.practice.drills.instances import Shell
-from labkit.practice.project.builds import base_images, download_failure
+from labkit.practice.project.builds import base_images, build_steps, download_failure
 from labkit.practice.project.members import Member, member_of_container
 from labkit.practice.project.requirement import words
 from labkit.practice.project.runner import TIMED_OUT, Runner, Unmet, require, stdout_of, tail
@@ -32,6 +32,8 @@ START_S = 60.0
 REQUEST_S = 10.0
 _MAX_REFUSALS = 30
 _MAX_FINDINGS = 4
+DOCKERFILE = "{dockerfile}"
+"""The `service` of a setting whose keys are instructions of a Dockerfile."""
 
 
 class Setting(NamedTuple):
@@ -61,6 +63,8 @@ class Trial(Runner):
         """The settings that requirements have found at fault, so that a report can show them."""
         self.loads: list[LoadSummary] = []
         """The results of the runs of `load` so far."""
+        self.lost_writes = 0
+        """How many confirmed writes were missing after them, if `load` could not tell."""
 
     def blame(self, services: Iterable[str], *keys: str) -> None:
         """Record that a setting of these services must change."""
@@ -142,6 +146,8 @@ class Trial(Runner):
                     hint="is its name right? Only pip, npm and apt can download, and in grading "
                     'only with "packages" among the `needs` in exercise.toml',
                 )
+            steps = build_steps(result.output)[-1:]
+            self.blame([DOCKERFILE], *(step.instruction for step in steps))
         stdout_of(result)
         return result.output
 

@@ -139,7 +139,9 @@ class Votes(Ledger):
     def expect_counted(self, load: LoadSummary) -> Iterator[Verdict]:
         counted = sum(self.totals().values()) - sum(self.expected.values())
         is_complete = counted >= load["answered"]
-        self.trial.blame(() if is_complete else self.trial.app.stores, "args", "command")
+        if not is_complete:
+            self.trial.lost_writes += load["answered"] - counted
+            self.trial.blame(self.trial.app.stores, "args", "command")
         yield expect(
             is_complete,
             expected=f"all {load['answered']} confirmed votes are counted",

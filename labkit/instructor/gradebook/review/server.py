@@ -32,6 +32,7 @@ from labkit.instructor.gradebook.review.receiving import received_files
 from labkit.instructor.gradebook.review.routes import ROUTES, Route
 from labkit.instructor.gradebook.review.visit import Document, Download, Redirect, Reply, Visit
 from labkit.instructor.gradebook.review.workspace import Workspace
+from labkit.views.common.documents import LAYOUT
 
 _POLICY = "default-src 'none'; img-src data:; base-uri 'none'; frame-ancestors 'none'"
 _HEADERS = {
@@ -219,7 +220,8 @@ async def _stop(runner: web.AppRunner) -> None:
 
 
 async def _asset(name: str, _: web.Request) -> web.Response:
-    text = await asyncio.to_thread((TEMPLATES / name).read_text, "utf-8")
+    directory = TEMPLATES if name.startswith("review/") else LAYOUT
+    text = await asyncio.to_thread((directory / name).read_text, "utf-8")
     return web.Response(text=text, content_type=_ASSETS[name])
 
 

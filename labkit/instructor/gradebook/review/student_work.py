@@ -14,8 +14,8 @@ from labkit.grading.reports.result_json import GradedCheck
 from labkit.grading.submissions.transcript import RESTORE_TAG
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.marks.grade import Grade
-from labkit.instructor.gradebook.pages.page import shortened
 from labkit.records.course.notebook_file import parse_notebook, read_file
+from labkit.views.common.documents import shortened
 
 MAX_CELLS = 1000
 MAX_FILES = 200

@@ -336,7 +336,7 @@ WRONG = (
     Answer(13, "no-hook", unmet=("A push",), base=12, shows="there is no hooks/post-receive"),
     Answer(13, "no-namespace", ((_SCRIPT, " --namespace poll", ""),), ("A push",)),
     Answer(13, "working-copy", (
-        (_HOOK, "\ncd build", '\ncd "$(dirname "$0")/.."'),
+        (_HOOK, '\ncd "$checkout"', '\ncd "$(dirname "$0")/.."'),
     ), ("A push",), shows="uncommitted"),
     Answer(13, "same-tag", (
         (_SCRIPT, "$(git rev-parse --short HEAD)", "1"),
