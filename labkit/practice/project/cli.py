@@ -173,7 +173,7 @@ def start(call: Call) -> None:
         directory = described_directory(cwd) or cwd
     if (directory / FILE).exists() and not read_application(directory).requirements:
         say(call, f"Your project is in {directory}", f"{FILE} describes it.")
-    elif draft.is_repository(directory) and not files.is_poll(directory):
+    elif draft.is_repository(directory) and not (directory / FILE).exists():
         _describe(call, directory)
     else:
         written, _ = files.catch_up(directory, 0)

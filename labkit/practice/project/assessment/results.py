@@ -76,7 +76,7 @@ class Result:
     @classmethod
     def from_json(cls, fields: dict[str, Any]) -> Result:
         """Return the result of which `asdict` made `fields`."""
-        parsed = {
+        parsed: dict[str, Any] = {
             "harm": Harm(fields["harm"]),
             "observations": [Observation(**item) for item in fields["observations"]],
             "places": [Place(**item) for item in fields["places"]],
