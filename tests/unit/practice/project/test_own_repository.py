@@ -132,10 +132,11 @@ def test_a_releases_files_can_be_rendered_outside_the_sandbox(repository, monkey
     assert trial.render("REGISTRY", program="printenv").strip() == "localhost:5000"
 
 
-def test_a_begun_poll_gets_no_description(repository: Path) -> None:
+def test_a_begun_poll_stays_the_poll(repository: Path) -> None:
     catch_up(repository, 4)
+    (repository / "labkit.toml").unlink()  # as up to 0.11.0
     assert cli.main(["project", "start", "--dir", "."]) == 0
-    assert not (repository / "labkit.toml").exists()
+    assert read_application(repository).requirements == "poll"
 
 
 def test_hints_have_the_applications_names(repository: Path, capsys) -> None:
