@@ -54,7 +54,7 @@ def _can_be_deployed(trial: Trial) -> bool:
 
 
 @requirement(
-    "A container of the image serves {health} on port {port}",
+    "A container of the image serves {page} on port {port}",
     in_files=_can_be_deployed,
     is_gate=True,
 )

@@ -78,5 +78,5 @@ def words(application: Application) -> dict[str, str]:
         "services": f"{', '.join(others)} and {last}" if others else last,
         "store": stores or "its store",
         "directory": application.data_directory or "its data directory",
-        "health": application.health,
+        "page": "the page" if application.health == "/" else application.health,
     }
