@@ -1,9 +1,11 @@
-"""The check of ten milestones of the model solution, beside release 0.10.0.
+"""The whole check of the model solution, beside the same milestones one by one in labkit 0.11.0.
 
-The two installations take turns, so that both meet the same load. Each has a home of its own, with
-the images already there. Each milestone's files are written just before its check.
+`python -m tests.bench.bench_milestones [PYTHON]` installs that release, unless PYTHON has it. Each
+side has a home of its own, with the images already there. The times are wall times, because most
+of a check is waiting.
 """
 
+import json
 import os
 import subprocess
 import sys
@@ -13,8 +15,10 @@ from pathlib import Path
 
 from tests.course.test_upgrade import clone_at, install
 
-RELEASE = "c52f745f"
-MILESTONES = (1, 2, 3, 4, 5, 7, 8, 10, 11, 12)
+RELEASE = "e30b3214"
+MILESTONES = (*range(1, 13), 14)  # the whole check does not push through the hook of 13
+NEW_DISTURBANCES = ("outlasts_outage", "outlasts_hang")
+CLUSTER_AREAS = ("Kubernetes", "Privileges", "Survival")
 
 
 class Installation:
@@ -32,21 +36,27 @@ class Installation:
             command, cwd=self.folder, env=self.environment, capture_output=True, check=False
         )
 
-    def check(self, number, project=None):
-        """Return the seconds and the exit status of a check."""
-        if project is None:
-            project = self.project
-            self.run("project", "catch-up", number + 1, "--dir", project)
+    def timed(self, *args):
+        """Return the seconds and the process of a check of the project."""
         start = time.perf_counter()
-        status = self.run("project", "check", number, "--dir", project).returncode
-        return time.perf_counter() - start, status
+        process = self.run("project", "check", *args, "--dir", self.project)
+        return time.perf_counter() - start, process
+
+    def prepare(self):
+        """Write the last solution, and let a first check download or make the images."""
+        self.run("project", "catch-up", 14, "--dir", self.project)
+        solution = self.run("project", "solution", 14).stdout.decode()
+        for part in solution.split("# ---- ")[1:]:
+            name, _, text = part.partition("\n")
+            (self.project / name).write_text(text)
+        self.timed(9)
 
 
 def main():
     with tempfile.TemporaryDirectory() as temporary:
         root = Path(temporary)
-        before = Installation(install(clone_at(RELEASE, root / "source")), root / "a")
-        now = Installation(sys.executable, root / "b")
+        python = sys.argv[1] if sys.argv[1:] else install(clone_at(RELEASE, root / "source"))
+        before, now = Installation(python, root / "a"), Installation(sys.executable, root / "b")
         try:
             compare(before, now)
         finally:
@@ -54,24 +64,38 @@ def main():
                 installation.run("reset", "--force")
 
 
+def one_by_one(installation, numbers):
+    total = 0.0
+    for number in numbers:
+        seconds, process = installation.timed(number)
+        remark = f"  exit status {process.returncode}" if process.returncode else ""
+        print(f"milestone {number:2}, 0.11.0  {seconds:6.1f} s{remark}", flush=True)
+        total += seconds
+    return total
+
+
+def whole_check(installation):
+    """Return the seconds of the whole check, if it had lacked the new disturbances."""
+    seconds, process = installation.timed("--json")
+    results = json.loads(process.stdout)["results"]
+    new = sum(item["seconds"] for item in results if item["name"] in NEW_DISTURBANCES)
+    cluster = sum(item["seconds"] for item in results if item["area"] in CLUSTER_AREAS)
+    # The other lab runs meanwhile. Without the new disturbances, it may be the last to end.
+    other = sum(item["seconds"] for item in results) - cluster
+    saved = min(new, max(cluster - other, 0))
+    print(f"the whole check      {seconds:6.1f} s  exit status {process.returncode}")
+    print(f"  in the cluster {cluster:.0f} s, of which new {new:.0f} s; beside it {other:.0f} s")
+    return seconds - saved
+
+
 def compare(before, now):
-    for installation in (before, now):  # the first use downloads or makes the images
-        other = installation.project.with_name("other")
-        installation.run("project", "catch-up", 5, "--dir", other)
-        (other / "requirements.txt").write_text("flask")  # its build must not help the later ones
-        installation.check(4, other)
-    totals = [0.0, 0.0]
-    print("milestone  0.10.0, s  now, s  ratio")
-    for number in MILESTONES:
-        (old, old_status), (new, new_status) = before.check(number), now.check(number)
-        remark = f"  exit status {old_status} and {new_status}" if old_status or new_status else ""
-        print(f"{number:9}  {old:9.1f}  {new:6.1f}  {new / old:5.2f}{remark}", flush=True)
-        totals = [totals[0] + old, totals[1] + new]
-    print(f"      all  {totals[0]:9.1f}  {totals[1]:6.1f}  {totals[1] / totals[0]:5.2f}")
     for installation in (before, now):
-        (installation.project / "k8s/web.yaml").write_text("kind: [")
-    (old, _), (new, _) = (item.check(7, item.project) for item in (before, now))
-    print(f"  refusal  {old:9.1f}  {new:6.1f}  {new / old:5.2f}")
+        installation.prepare()
+    # The whole check stands in the middle, so that a change of the machine's load meets both.
+    old = one_by_one(before, MILESTONES[::2])
+    new = whole_check(now)
+    old += one_by_one(before, MILESTONES[1::2])
+    print(f"0.11.0 {old:.0f} s, now {new:.0f} s without the new disturbances: {new / old:.2f}")
 
 
 if __name__ == "__main__":

@@ -5,7 +5,9 @@ pytest collects this file only when it is named, so a test run never changes the
 
 from __future__ import annotations
 
+import os
 import re
+import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -17,6 +19,7 @@ from labkit.base.polling import wait_until
 from tests.browser.conftest import ROOT, running_lab
 from tests.browser.instructor.invented_class import LAPTOP, write_class
 from tests.browser.jupyter.test_workspace import CHAPTER, type_in_editor
+from tests.lab.practice.project.own_projects import write_weak_repository
 from tests.support.browser.panel import Learner
 from tests.support.browser.recording import record
 from tests.support.browser.sample_parts import SamplePage
@@ -106,6 +109,20 @@ def test_take_screenshot_of_the_workspace(browser: Any) -> None:
 @pytest.mark.parametrize("name", SAMPLES)
 def test_write_sample(name: str, workbench: Workbench) -> None:
     SamplePage(workbench, ROOT / f"docs/samples/{name}.md").write(*SAMPLES[name])
+
+
+@pytest.mark.timeout(1200)
+def test_take_screenshot_of_a_report(browser: Any, tmp_path: Path) -> None:
+    write_weak_repository(tmp_path / "notes")
+    report = tmp_path / "report.html"
+    command = [sys.executable, "-m", "labkit.cli", "project", "check", "--report", str(report)]
+    directories = {"LABKIT_HOME": str(tmp_path / "home"), "LABKIT_RUN": str(tmp_path / "run")}
+    subprocess.run(command, cwd=tmp_path / "notes", env=os.environ | directories, check=False)
+    with browser.new_page(viewport={"width": 1100, "height": 900}) as page:
+        page.goto(report.as_uri())
+        page.get_by_text("Not ready: it loses data").wait_for()
+        page.screenshot(path=tmp_path / "report.png")
+    save_picture(tmp_path / "report.png", ROOT / "docs/img/report.png")
 
 
 def test_take_screenshot_of_a_case(browser: Any, tmp_path: Path) -> None:

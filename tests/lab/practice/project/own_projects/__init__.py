@@ -7,9 +7,11 @@ here add what that milestone asks a learner to write. No application's code or d
 from __future__ import annotations
 
 import shutil
+import subprocess
 from pathlib import Path
 from typing import NamedTuple
 
+from labkit.base.files.git_environment import git_environment
 from labkit.practice.project.files import files_of
 from tests.lab.load.lost_writes.cases import CASES, Case, weak
 
@@ -44,6 +46,28 @@ class Work(NamedTuple):
             description = directory / "labkit.toml"
             edit = _DESCRIPTION_EDITS[case.application]
             description.write_text(description.read_text().replace(*edit))
+
+
+def write_repository(directory: Path, case: str, *change: tuple[str, str, str]) -> None:
+    """Commit an application, and then a version in which each file has a text replaced."""
+    author = "-c user.name=Ada -c user.email=ada@shop.test -c commit.gpgSign=false"
+    commit = ["sh", "-c", f"git init -q && git add -A && git {author} commit -qm Change"]
+    CASES[case].write(directory)
+    subprocess.run(commit, cwd=directory, env=git_environment(), check=True)
+    for name, old, new in change:
+        assert old in (text := (directory / name).read_text())
+        (directory / name).write_text(text.replace(old, new))
+    subprocess.run(commit, cwd=directory, env=git_environment(), check=True)
+
+
+def write_weak_repository(directory: Path) -> None:
+    """Write notes whose Redis saves only now and then, and whose last commit renames its keys."""
+    write_repository(
+        directory,
+        "notes-snapshots",
+        ("notes.py", 'f"{self.path} {text}"', 'f"note:{self.path} {text}"'),
+        ("notes.py", 'redis("GET", self.path)', 'redis("GET", f"note:{self.path}")'),
+    )
 
 
 def _with_job(command: str) -> Case:

@@ -14,7 +14,9 @@ SVG = '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 9 1"><script>alert(1
 
 
 def result(outcome, title, **fields):
-    return Result(area=fields.pop("area", "Compose"), name=title, title=title, outcome=outcome, **fields)
+    return Result(
+        area=fields.pop("area", "Compose"), name=title, title=title, outcome=outcome, **fields
+    )
 
 
 def assessment(*results):

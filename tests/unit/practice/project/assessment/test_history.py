@@ -16,7 +16,9 @@ def commit(repository, files):
     author = "-c user.name=A -c user.email=a@b.test -c commit.gpgSign=false"
     script = f"git init -q && git add -A && git {author} commit -qm c && git rev-parse --short HEAD"
     command = ["sh", "-c", script]
-    return subprocess.check_output(command, cwd=repository, env=git_environment(), text=True).strip()
+    return subprocess.check_output(
+        command, cwd=repository, env=git_environment(), text=True
+    ).strip()
 
 
 @pytest.fixture

@@ -40,7 +40,9 @@ def test_a_setting_is_found_or_not_named(tmp_path, newline, kind, owner, key, ex
     (tmp_path / "chart/templates").mkdir(parents=True)
     for name, text in FILES.items():
         (tmp_path / name).write_text(text, encoding="utf-8-sig", newline=newline)
-    trial = kind(tmp_path, parse_application(KEYS | {"builds": {"shop": {"target": "app"}}}, tmp_path))
+    trial = kind(
+        tmp_path, parse_application(KEYS | {"builds": {"shop": {"target": "app"}}}, tmp_path)
+    )
     trial.services = dict.fromkeys(("api", "db", "db-admin"))
     objects = ("Deployment", "shop"), ("Deployment", "shop-db"), ("Job", "migrate")
     trial.objects = [{"kind": kind, "metadata": {"name": name}} for kind, name in objects]

@@ -17,7 +17,9 @@ from .samples import BROKEN, assessment, result
 def test_the_worst_comes_first_with_its_place_and_chapter():
     html = html_of(BROKEN)
     assert "Not ready: it loses data" in html
-    assert html.index("The writes survive") < html.index("Chapter 09") < html.index("It is not root")
+    assert (
+        html.index("The writes survive") < html.index("Chapter 09") < html.index("It is not root")
+    )
     assert 'data-line="12"' in html
 
 
