@@ -55,7 +55,8 @@ def write_repository(directory: Path, case: str, *change: tuple[str, str, str]) 
     CASES[case].write(directory)
     subprocess.run(commit, cwd=directory, env=git_environment(), check=True)
     for name, old, new in change:
-        assert old in (text := (directory / name).read_text())
+        text = (directory / name).read_text()
+        assert old in text
         (directory / name).write_text(text.replace(old, new))
     subprocess.run(commit, cwd=directory, env=git_environment(), check=True)
 

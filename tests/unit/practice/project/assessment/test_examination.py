@@ -73,6 +73,6 @@ def test_the_plan_has_every_goal_of_the_milestones(tmp_path, monkeypatch):
     plan = plan_of(tmp_path, read_application(tmp_path), "")
     planned = {step.general.name for lab in plan.labs for step in steps_of(lab)}
     goals = {goal.name for item in MILESTONES if item.number != 13 for goal in item.goals}
-    # The files are read as they are shipped: a Compose file need not build, and a chart comes first.
+    # A Compose file need not build the image, and a chart is deployed in place of manifests.
     assert goals - planned == {service_checks.has_compose_file.name, "has_manifests"}
     assert {result.name for result in plan.omissions} == {"manifests", "hook", "nodes"}
