@@ -118,7 +118,12 @@ RELEASE = [
     Part("readme", pytest("release", "external", workers=2), unread=MANUAL + OTHER_TESTS),
     Part("milestones", course("--downloads", "milestone"), unread=PROSE + OTHER_TESTS),
     Part("milestones-online", course("--online", "milestone"), unread=PROSE + OTHER_TESTS),
-    Part("release-lab", pytest("release", "lab"), unread=NOT_FOR_LABS),
+    Part(
+        "release-lab",
+        pytest("release", "lab"),
+        programs=("clients", "kubernetes", "docker"),  # the last for buildx and Compose
+        unread=NOT_FOR_LABS,
+    ),
     Part("release-online", online("release", "lab"), unread=NOT_FOR_LABS),
     Part("release-course", pytest("release", "course", without=DOCUMENTED), unread=NOT_FOR_LABS),
 ]

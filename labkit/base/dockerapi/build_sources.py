@@ -1,12 +1,21 @@
-"""What the builder's record of its source files shares with the client that compares them."""
+"""What the builder shares with its clients: the record of source files, and a few texts."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 
 FILES_MAX = 5000
 """The number of files that are recorded for one step."""
+CONTEXT_DOCKERFILE = b"# check=skip=all\nFROM scratch\nCOPY . /\n"
+"""The Dockerfile that turns the files of a `--build-context` into an image."""
 _LISTED_MAX = 3
+
+
+def rule_url(rule: str) -> str:
+    """Return the page of Docker's manual for a build check, such as JSONArgsRecommended."""
+    page = re.sub(r"(?<=[a-z])(?=[A-Z])|(?<=JSON)", "-", rule).lower()
+    return f"https://docs.docker.com/go/dockerfile/rule/{page}/"
 
 
 def list_changes(changes: Sequence[str]) -> str:

@@ -110,6 +110,8 @@ class IgnoreRules:
     def __init__(self, text: str) -> None:
         self._rules: list[_Rule] = []
         self._exceptions: list[str] = []
+        self.patterns: list[str] = []
+        """The normalized patterns in order, with `!` before an exception."""
         for line in text.splitlines():
             pattern = line.strip()
             if not pattern or line.startswith("#"):
@@ -127,6 +129,7 @@ class IgnoreRules:
 
     def add(self, pattern: str, *, negated: bool) -> None:
         """Append a rule, which overrides the earlier ones."""
+        self.patterns.append(f"!{pattern}" if negated else pattern)
         self._rules.append(_Rule(pattern, is_exclusion=not negated))
         if negated:
             self._exceptions.append(pattern)

@@ -29,4 +29,8 @@ PING_HEADERS = {
     "Pragma": "no-cache",
     "Swarm": "inactive",
 }
-"""The headers of the `/_ping` response. Builder 1 is the classic builder, without BuildKit."""
+"""The headers of the `/_ping` response.
+
+Builder 2 would invite clients to `POST /build?version=2`, an older form of BuildKit's API that the
+engine lacks. Docker's client and Compose use buildx in either case.
+"""

@@ -10,7 +10,7 @@ import asyncio
 import base64
 import json
 import re
-from collections.abc import Coroutine, Mapping
+from collections.abc import Awaitable, Mapping
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
@@ -266,7 +266,7 @@ def encoded_json_response(
 _RUNNING: set[asyncio.Task[Any]] = set()
 
 
-async def run_shielded(work: Coroutine[Any, Any, T]) -> T:
+async def run_shielded(work: Awaitable[T]) -> T:
     """Run `work` to completion even if the client disconnects.
 
     A handler is cancelled when its connection closes, which would leave a start or a removal half

@@ -190,7 +190,7 @@ def _is_disconnected(request: web.Request) -> bool:
     return request.transport is None or request.transport.is_closing()
 
 
-def _report_failure(error: Exception, request: web.Request, number: int) -> str:
+def report_failure(error: Exception, request: web.Request, number: int) -> str:
     """Log an error that no handler expected, and return the message for the client."""
     path = _path_for_log(request)
     _LOG.error("request %d %s %s failed", number, request.method, path, exc_info=error)
@@ -256,7 +256,7 @@ def build_app(
             if isinstance(error, ConnectionError) and _is_disconnected(request):
                 _LOG.debug("request %d %s: the client disconnected", number, _path_for_log(request))
                 return web.Response(status=_CLIENT_CLOSED)
-            return error_format.answer(500, _report_failure(error, request, number))
+            return error_format.answer(500, report_failure(error, request, number))
 
     async def add_headers(_: web.Request, response: web.StreamResponse) -> None:
         for name, value in headers.items():

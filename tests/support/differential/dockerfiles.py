@@ -4,7 +4,7 @@ An answer holds the verdict, the build checks, the steps, the image's configurat
 the files that differ from the base image, with their owners and modes.
 
 `python -m tests.support.differential.dockerfiles` compares labkit with Docker Engine, and needs its
-buildx in DOCKER_CONFIG. test_buildkit.py compares labkit with the recording.
+buildx in DOCKER_CONFIG. test_buildkit.py and test_buildx.py compare labkit with the recording.
 """
 
 from __future__ import annotations
@@ -22,11 +22,12 @@ import tarfile
 import tempfile
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from tests.support.differential import recording
-from tests.support.differential.engines import engines, missing, own_client
+from tests.support.differential.engines import Engine, engines, missing, own_client
 
 __all__ = [
     "INTENDED",
@@ -262,9 +263,9 @@ def main() -> int:
         context = reference.folder / "context"
         context.mkdir()
         write_context(context)
-        settings = {"DOCKER_HOST": f"unix://{reference.socket}", "DOCKER_BUILDKIT": "1"}
 
-        def docker(*args: str) -> tuple[int, str]:
+        def docker(engine: Engine, *args: str) -> tuple[int, str]:
+            settings = {"DOCKER_HOST": f"unix://{engine.socket}", "DOCKER_BUILDKIT": "1"}
             result = subprocess.run(
                 ["docker", *args],
                 cwd=context,
@@ -280,11 +281,15 @@ def main() -> int:
             result = own_client(lab.socket, context, *args)
             return result.code, result.out + result.err
 
-        expected = answers(docker, context, selected)
+        expected = answers(partial(docker, reference), context, selected)
         if options.record:
             recording.write(_RECORDED, expected)
-        actual = answers(labkit, context, selected)
-    unexplained = recording.report("builds", expected, actual, lambda n, _: INTENDED.get(n, ""))
+        unexplained = 0
+        for title, client in (("builds", labkit), ("builds with buildx", partial(docker, lab))):
+            actual = answers(client, context, selected)
+            unexplained += recording.report(
+                title, expected, actual, lambda n, _: INTENDED.get(n, "")
+            )
     return int(unexplained > 0)
 
 

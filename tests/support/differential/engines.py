@@ -51,6 +51,12 @@ def own_client(engine_socket: Path, cwd: Path, *args: str) -> Answer:
     return Answer(status, surface.stdout, surface.stderr)
 
 
+def plugin_directory() -> Path | None:
+    """Return the directory in DOCKER_CONFIG that has buildx and Compose, if there is one."""
+    directory = Path(os.environ.get("DOCKER_CONFIG") or Path.home() / ".docker", "cli-plugins")
+    return directory if (directory / "docker-buildx").exists() else None
+
+
 class _Connection(http.client.HTTPConnection):
     def __init__(self, path: Path) -> None:
         super().__init__("engine", timeout=60)
@@ -71,13 +77,18 @@ class Engine:
     folder: Path
 
     def docker(self, *args: str, given: bytes | None = None) -> Answer:
-        """Run the real client."""
+        """Run the real client. A first argument such as DOCKER_BUILDKIT=0 is a variable."""
+        plugins = self.folder / "config/cli-plugins"
+        if not plugins.exists() and (installed := plugin_directory()):
+            plugins.parent.mkdir(exist_ok=True)
+            plugins.symlink_to(installed)
         env = {
             **{key: value for key, value in os.environ.items() if not key.startswith("DOCKER_")},
             "DOCKER_HOST": f"unix://{self.socket}",
             "DOCKER_CONFIG": str(self.folder / "config"),
-            "DOCKER_BUILDKIT": "0",  # the real client cannot use BuildKit with labkit
         }
+        if setting := re.fullmatch(r"([A-Z_]+)=(.*)", args[0]):
+            env[setting[1]], args = setting[2], args[1:]
         result = subprocess.run(
             ["docker", *args],
             cwd=self.folder,

@@ -5,7 +5,6 @@ The events are described in `labkit.host.image.builder.buildkit_build`.
 
 from __future__ import annotations
 
-import re
 import threading
 import time
 from collections import deque
@@ -13,6 +12,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from labkit.base.dockerapi.build_sources import rule_url
 from labkit.base.output.sanitize import for_terminal, strip_ansi
 
 _ERROR_LOG_LINES = 10
@@ -133,10 +133,7 @@ class BuildProgress:
             f"Check complete, {self._count()} {'have' if self.checks[1:] else 'has'} been found!\n"
         )
         for check in self.checks:
-            page = re.sub(r"(?<=[a-z])(?=[A-Z])|(?<=JSON)", "-", check["rule"]).lower()
-            text += (
-                f"\nWARNING: {check['rule']} - https://docs.docker.com/go/dockerfile/rule/{page}/\n"
-            )
+            text += f"\nWARNING: {check['rule']} - {rule_url(check['rule'])}\n"
             text += f"{for_terminal(check['message'])}\n{self.excerpt(check['line'])}"
         return text
 

@@ -13,6 +13,7 @@ from contextlib import ExitStack
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.dockerapi.build_sources import CONTEXT_DOCKERFILE
 from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.output.cell_phase import phase
@@ -29,7 +30,6 @@ _BUILDX_FLAGS = (
     *("progress", "provenance", "push", "sbom", "ssh"),
 )
 _CONTEXT_STEP = "[internal] load build context"
-_CONTEXT_DOCKERFILE = b"# check=skip=all\nFROM scratch\nCOPY . /\n"
 
 
 class _BuildFailed(CommandError):
@@ -211,4 +211,4 @@ def _named_context(call: Call, text: str, progress: BuildProgress) -> tuple[str,
     query = dict.fromkeys(("t", "target", "labels", "buildargs", "cachefrom"))
     title = f"[context {name}] load from client"
     steps = BuildProgress(call.surface.err)
-    return name, _solve(context_call, query, progress, title, steps, _CONTEXT_DOCKERFILE)
+    return name, _solve(context_call, query, progress, title, steps, CONTEXT_DOCKERFILE)

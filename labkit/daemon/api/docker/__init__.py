@@ -25,6 +25,7 @@ def docker_routes(member: swarm.Member | None = None) -> list[Route[Engine]]:
     # Imported here because other packages use single modules of this one without an engine.
     from labkit.daemon.api.docker import (
         archives,
+        buildkit,
         builds,
         commits,
         container_files,
@@ -53,6 +54,7 @@ def docker_routes(member: swarm.Member | None = None) -> list[Route[Engine]]:
         *archives.ROUTES,
         *commits.ROUTES,
         *builds.ROUTES,
+        *buildkit.routes(),
         *images.ROUTES,
         *networks.ROUTES,
         *volumes.ROUTES,

@@ -1,7 +1,7 @@
 """Endpoints of `docker build` and `docker builder prune`.
 
 The parameters that begin with `labkit-`, and the GET requests below `/build/`, serve labkit's own
-client. They take the place of BuildKit's gRPC session.
+client. They take the place of BuildKit's gRPC API (`buildkit`), whose libraries it need not import.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
-from collections.abc import AsyncIterator, Callable, Collection, Mapping
+from collections.abc import AsyncGenerator, Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Any, Protocol
 
 from aiohttp import web
@@ -21,12 +21,13 @@ from labkit.daemon.http.call import Call, Filters, json_response, parse_json, ru
 from labkit.daemon.http.routing import Route, get, post
 
 if TYPE_CHECKING:
+    from labkit.host.image.builder.build_state import BuildPorts
     from labkit.host.image.builder.context_cache import ContextCache
-    from labkit.host.image.builder.ports import BuildOptions
+    from labkit.host.image.builder.ports import BuildOptions, ClientDirectory
     from labkit.host.image.tar.reader import ByteSource
 
 
-_LIMITS = {
+LIMITS = {
     "memory": "Memory",
     "memswap": "MemorySwap",
     "cpushares": "CpuShares",
@@ -34,19 +35,25 @@ _LIMITS = {
     "cpuperiod": "CpuPeriod",
     "shmsize": "ShmSize",
 }
-_STRING_OPTIONS = {
+STRING_OPTIONS = {
     "cpusetcpus": "CpusetCpus",
     "cpusetmems": "CpusetMems",
     "cgroupparent": "CgroupParent",
 }
 
 
-class _Builds(Protocol):
+class Builds(Protocol):
+    """The builds of one engine."""
+
     @property
     def contexts(self) -> ContextCache: ...
+    @property
+    def ports(self) -> BuildPorts: ...
     def build(
-        self, options: BuildOptions, archive: ByteSource
-    ) -> AsyncIterator[dict[str, Any]]: ...
+        self, options: BuildOptions, context: ByteSource | ClientDirectory
+    ) -> AsyncGenerator[dict[str, Any], None]: ...
+    async def cache(self) -> list[dict[str, Any]]: ...
+    def host_gateway(self) -> str: ...
     def record(self, reference: str) -> dict[str, Any]: ...
     def write_files(
         self,
@@ -65,7 +72,7 @@ class Host(Protocol):
     """The engine interface that these endpoints need."""
 
     @property
-    def builds(self) -> _Builds: ...
+    def builds(self) -> Builds: ...
 
 
 def _json_param(call: Call[Host], name: str, kind: type) -> Any:
@@ -89,13 +96,21 @@ def _string_map(call: Call[Host], name: str, *, nulls: bool = False) -> dict[str
     return dict(mapping)
 
 
+def source_date_epoch(arguments: Mapping[str, str | None]) -> int | None:
+    """Return the build argument SOURCE_DATE_EPOCH, if it is set. Raises InvalidParameter."""
+    epoch = arguments.get("SOURCE_DATE_EPOCH")
+    if epoch is not None and not (epoch.isdecimal() and len(epoch) < 12):
+        raise InvalidParameter(f"invalid SOURCE_DATE_EPOCH: {epoch[:64]}")
+    return None if epoch is None else int(epoch)
+
+
 def _host_config(call: Call[Host]) -> dict[str, Any]:
     host_config: dict[str, Any] = {}
-    for name, key in _LIMITS.items():
+    for name, key in LIMITS.items():
         value = call.integer(name)
         if value:
             host_config[key] = value
-    for name, key in _STRING_OPTIONS.items():
+    for name, key in STRING_OPTIONS.items():
         text = call.text(name)
         if text:
             host_config[key] = text
@@ -148,12 +163,9 @@ def _options(call: Call[Host]) -> BuildOptions:
         raise Unsupported(
             "build outputs require BuildKit; this is the classic builder, which only "
             "produces images",
-            hint="use labkit docker build --output",
+            hint="use docker buildx build --output",
         )
     arguments = _string_map(call, "buildargs", nulls=True)
-    epoch = arguments.get("SOURCE_DATE_EPOCH")
-    if epoch is not None and not (epoch.isdecimal() and len(epoch) < 12):
-        raise InvalidParameter(f"invalid SOURCE_DATE_EPOCH: {epoch[:64]}")
     cache_from = _json_param(call, "cachefrom", list)
     if not all(isinstance(name, str) for name in cache_from):
         raise InvalidParameter("error reading cachefrom: not a list of strings")
@@ -176,7 +188,7 @@ def _options(call: Call[Host]) -> BuildOptions:
         force_rm=call.flag("forcerm"),
         # As in Docker, `rm` defaults to true.
         is_tidy="rm" not in call.request.query or call.flag("rm"),
-        epoch_s=None if epoch is None else int(epoch),
+        epoch_s=source_date_epoch(arguments),
         buildkit=call.flag("labkit-steps"),
         check_only=call.flag("labkit-steps") and call.flag("labkit-check"),
         shows_checks=call.flag("labkit-warnings"),

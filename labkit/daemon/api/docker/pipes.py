@@ -11,7 +11,7 @@ import contextlib
 import fcntl
 import os
 from collections import deque
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
 
 from aiohttp import web
 
@@ -23,7 +23,7 @@ _ACCUMULATE_S = 0.001
 Write = Callable[[bytes], object]
 
 
-async def stream_from_thread(work: Callable[[Write], None]) -> AsyncIterator[bytes]:
+async def stream_from_thread(work: Callable[[Write], None]) -> AsyncGenerator[bytes, None]:
     """Run `work` in a thread and yield what it writes. Its exception is raised at the end."""
     loop = asyncio.get_running_loop()
     read_end, write_end = os.pipe2(os.O_CLOEXEC)
@@ -63,15 +63,14 @@ async def prefetch_first_chunk(chunks: AsyncIterator[bytes]) -> AsyncIterator[by
     return all_chunks()
 
 
-class RequestBody:
-    """A blocking, file-like reader of a request body, for use in a worker thread."""
+class ChunkReader:
+    """A blocking, file-like reader of chunks that arrive on the loop, for a worker thread."""
 
-    def __init__(self, request: web.Request) -> None:
-        self._content, self._transport = request.content, request.transport
+    def __init__(self, source: AsyncIterator[bytes]) -> None:
+        self._source = source
         self._loop = asyncio.get_running_loop()
         self._remainder = memoryview(b"")
         self._chunks: deque[bytes] = deque()
-        self._received = 0
 
     def read(self, size: int, /) -> bytes:
         """Read at most `size` bytes; return b"" at the end.
@@ -90,6 +89,18 @@ class RequestBody:
         return bytes(data)
 
     async def _fill_buffer(self) -> None:
+        self._chunks.append(await anext(self._source, b""))
+
+
+class RequestBody(ChunkReader):
+    """A reader of a request body."""
+
+    def __init__(self, request: web.Request) -> None:
+        super().__init__(request.content.iter_any())
+        self._content, self._transport = request.content, request.transport
+        self._received = 0
+
+    async def _fill_buffer(self) -> None:
         """Buffer more of the body.
 
         Batches start small and grow with the bytes received, so invalid data is detected early.
@@ -101,18 +112,18 @@ class RequestBody:
             if self._received >= target_bytes:
                 break
             if len(chunk) < _SMALL_CHUNK and self._received > _CHUNK:
-                await self._let_data_accumulate()
+                await let_data_accumulate(self._transport, _ACCUMULATE_S)
 
-    async def _let_data_accumulate(self) -> None:
-        """Stop reading for a moment.
 
-        Docker's client sends each header and each small file on its own. Waking up for each would
-        cost more than unpacking it.
-        """
-        transport = self._transport
-        if transport is not None and transport.is_reading():
-            transport.pause_reading()
-            try:
-                await asyncio.sleep(_ACCUMULATE_S)
-            finally:
-                transport.resume_reading()
+async def let_data_accumulate(transport: asyncio.Transport | None, duration_s: float) -> None:
+    """Stop reading for a moment.
+
+    Docker's clients send each header and each small file on its own. Waking up for each would cost
+    more than unpacking it.
+    """
+    if transport is not None and transport.is_reading():
+        transport.pause_reading()
+        try:
+            await asyncio.sleep(duration_s)
+        finally:
+            transport.resume_reading()

@@ -100,13 +100,6 @@ async def no_plugins(_: Call[object]) -> web.Response:
     )
 
 
-async def no_session(_: Call[object]) -> web.Response:
-    """POST /session: reject the session that BuildKit clients open to transfer files."""
-    raise Unsupported(
-        "this engine has no BuildKit API: set DOCKER_BUILDKIT=0, or use labkit docker build"
-    )
-
-
 ROUTES: tuple[Route[Host], ...] = (
     Route("HEAD", "/_ping", ping),
     get("/_ping", ping),
@@ -114,7 +107,6 @@ ROUTES: tuple[Route[Host], ...] = (
     get("/events", events),
     get("/system/df", disk_usage),
     post("/auth", auth),
-    post("/session", no_session),
     get("/plugins", plugins),
     get("/plugins/privileges", no_plugins),
     post("/plugins/pull", no_plugins),

@@ -46,8 +46,8 @@ from labkit.daemon.kube.proxy.sanitize import sanitize
 from labkit.daemon.kube.proxy.services import host_port_problems
 from labkit.daemon.workloads.containers import Containers
 from labkit.daemon.workloads.images import Images
-from labkit.daemon.workloads.node_mounts import path_on_node
 from labkit.daemon.workloads.runtime import Workloads
+from labkit.host.engine.storage.node_mounts import path_on_node
 from labkit.host.image.confined_fs import ConfinedRoot
 from labkit.host.isolation.spec import HostNamespaces
 from labkit.host.network.dns.server import Forwarder

@@ -30,7 +30,7 @@ from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.volume_files import File, nested_mount_points
 from labkit.cluster.kube.volumes import UNSUPPORTED_SOURCES, VOLUME_ROOT
 from labkit.daemon.kube.kubelet.fs_group import give_to_group
-from labkit.daemon.workloads.node_mounts import (
+from labkit.host.engine.storage.node_mounts import (
     bind_directory,
     ensure_tmpfs,
     path_on_node,

@@ -15,7 +15,7 @@ from labkit.base.dockerapi.mount_rows import TASK_FILES
 from labkit.base.errors import InvalidParameter, NotFound, Unsupported
 from labkit.base.files.extraction import Extractor
 from labkit.cluster.swarm.objects import EMPTY, Assignment
-from labkit.daemon.workloads.node_mounts import ensure_tmpfs, path_on_node
+from labkit.host.engine.storage.node_mounts import ensure_tmpfs, path_on_node
 from labkit.host.image.confined_fs import ConfinedRoot
 from labkit.host.isolation.single_id import set_owner
 from labkit.host.isolation.spec import HostNamespaces

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import os
 import shutil
 import time
 from collections.abc import AsyncGenerator, Callable, Collection, Mapping
@@ -34,7 +35,13 @@ from labkit.host.engine.process.limits import limits_of
 from labkit.host.image.builder.build_state import BuildPorts, download
 from labkit.host.image.builder.cache_mounts import CacheMounts
 from labkit.host.image.builder.context_cache import ContextCache
-from labkit.host.image.builder.ports import BuildOptions, Output, RunRequest
+from labkit.host.image.builder.ports import (
+    BuildOptions,
+    ClientDirectory,
+    Output,
+    RunRequest,
+    SecretFile,
+)
 from labkit.host.image.store import cached_steps
 from labkit.host.image.tar.reader import ByteSource
 from labkit.host.isolation.spec import ContainerSpec, IoSpec
@@ -85,11 +92,11 @@ class Builds:
         self.contexts = ContextCache()
 
     async def build(
-        self, options: BuildOptions, archive: ByteSource
+        self, options: BuildOptions, context: ByteSource | ClientDirectory
     ) -> AsyncGenerator[dict[str, Any], None]:
         """Run a build (`POST /build`): yield its progress lines, then emit the tag events.
 
-        `archive` is read in a thread. The builder's `build` documents which failures raise and
+        An archive is read in a thread. The builder's `build` documents which failures raise and
         which become error lines.
         """
         from labkit.host.image.builder.build import build  # would add 5% to the daemon's start
@@ -98,7 +105,7 @@ class Builds:
         has_failed = False
         for text in self._runner.check(options):
             yield {"stream": f" ---> [Warning] {text}\n"}
-        async with contextlib.aclosing(build(ports, options, archive, self.contexts)) as lines:
+        async with contextlib.aclosing(build(ports, options, context, self.contexts)) as lines:
             async for line in lines:
                 has_failed = has_failed or "errorDetail" in line
                 yield line
@@ -107,6 +114,10 @@ class Builds:
         for tag in options.tags:
             image = ports.store.get(tag)
             await self._events.emit("image", "tag", image.id, {**image.labels, "name": tag})
+
+    def host_gateway(self) -> str:
+        """Return the address of `--add-host NAME:host-gateway`, or "" if there is none."""
+        return self._runner.networks.host_gateway()
 
     def record(self, reference: str) -> dict[str, Any]:
         """Return the record of a tag's last build; "" is the last without a tag. Blocks."""
@@ -191,7 +202,7 @@ class ContainerRunner:
         self._runtimes = runtimes
         self._specs = specs
         self._namespaces = namespaces
-        self._networks = networks
+        self.networks = networks
         self._sandboxes = joining
         self._paths = paths
 
@@ -211,10 +222,11 @@ class ContainerRunner:
             await asyncio.to_thread(
                 host_files.write_host_files, directory, definition.config, definition.host
             )
+            await self._write_secrets(request)
             container = Container(definition, f"build-{short_id(request.id)}")
-            endpoints = endpoints_for(self._networks, definition)
-            check_endpoints(self._networks, endpoints)
-            self._networks.by_container[request.id] = endpoints
+            endpoints = endpoints_for(self.networks, definition)
+            check_endpoints(self.networks, endpoints)
+            self.networks.by_container[request.id] = endpoints
             with self._namespaces.open_for_start(definition) as namespaces:
                 spec = await self._specs.container_spec(
                     definition, request.root, namespaces, shim_dir
@@ -223,6 +235,24 @@ class ContainerRunner:
         finally:
             self._sandboxes.remove_endpoints(request.id)
             await asyncio.to_thread(shutil.rmtree, directory, ignore_errors=True)
+
+    def _secret_path(self, request: RunRequest, number: int) -> Path:
+        return self._paths.container_dir(request.id) / "secrets" / str(number)
+
+    async def _write_secrets(self, request: RunRequest) -> None:
+        """Write a step's secrets to a tmpfs in the host's mount namespace.
+
+        The kernel unmounts it when this process, which is outside, removes the step's directory.
+        """
+        for number, mount in enumerate(request.mounts):
+            if mount.secret is not None:
+                # It would add to the daemon's start.
+                from labkit.host.engine.storage.node_mounts import ensure_tmpfs, path_on_node
+
+                host, path = self._namespaces.host, self._secret_path(request, number)
+                assert host is not None
+                await ensure_tmpfs(host, str(path.parent), 0o711)
+                _write_secret(path_on_node(host, str(path)), mount.secret)
 
     async def keep(self, request: RunRequest, code: int, labels: Mapping[str, str]) -> None:
         """Keep a finished step as an ordinary container, usable with commit, cp and rm."""
@@ -240,7 +270,7 @@ class ContainerRunner:
         container = Container(definition, name, state)
         self._containers.claim_name(name, request.id)
         directory = self._paths.container_dir(request.id)
-        endpoints = endpoints_for(self._networks, definition)
+        endpoints = endpoints_for(self.networks, definition)
         change = Change("exited", now, "die")
         event = self._events.make("container", "create", container.id, container.attributes())
         try:
@@ -271,7 +301,7 @@ class ContainerRunner:
             raise
         container.history.append(change)
         self._containers.by_id[container.id] = container
-        self._networks.by_container[container.id] = endpoints
+        self.networks.by_container[container.id] = endpoints
         self._events.publish(event)
 
     async def _run_process(
@@ -323,13 +353,15 @@ class ContainerRunner:
         )
         host = validate.with_defaults(read(HostConfig, body, name="HostConfig"))
         validate.check_host_files(host)
-        mounts = tuple(
-            # Without `exec`, a tmpfs would get the noexec of `docker run --tmpfs`.
-            MountRecord("tmpfs", "", mount.target, options=f"exec,{mount.options}".rstrip(","))
-            if mount.source is None
-            else MountRecord("bind", str(mount.source), mount.target, not mount.readonly)
-            for mount in request.mounts
-        )
+        mounts = []
+        for number, mount in enumerate(request.mounts):
+            source = self._secret_path(request, number) if mount.secret else mount.source
+            if source is None:
+                # Without `exec`, a tmpfs would get the noexec of `docker run --tmpfs`.
+                options = f"exec,{mount.options}".rstrip(",")
+                mounts.append(MountRecord("tmpfs", "", mount.target, options=options))
+            else:
+                mounts.append(MountRecord("bind", str(source), mount.target, not mount.readonly))
         return Definition(
             id=request.id,
             created_ns=time.time_ns(),
@@ -340,8 +372,18 @@ class ContainerRunner:
             config=config,
             host=host,
             networking=NetworkingConfig(),
-            mounts=mounts,
+            mounts=tuple(mounts),
         )
+
+
+def _write_secret(path: Path, secret: SecretFile) -> None:
+    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+    with os.fdopen(fd, "wb") as file:
+        file.write(secret.content)
+        # A rootless lab cannot chown to an ID outside its map.
+        with contextlib.suppress(OSError):
+            os.chown(fd, secret.uid, secret.gid)
+        os.fchmod(fd, secret.mode)
 
 
 def _make_directory(directory: Path) -> None:

@@ -259,13 +259,11 @@ class NetworkSandboxes:
             if endpoint.live is not None and network is not None and is_listed(endpoint):
                 addresses += [str(address) for address in endpoint.live.addresses]
                 has_names = has_names or network.has_dns
-        default_bridge = self._networks.get("bridge")
-        gateway = default_bridge.gateway(4) if default_bridge is not None else None
         lab = self._paths.lab
         view = host_files.NetworkView(
             addresses=tuple(addresses),
             links=tuple(self._links(container)),
-            host_gateway=str(gateway or ""),
+            host_gateway=self._networks.host_gateway(),
             has_resolver=has_names,
             resolvers=self._uplink.resolvers if has_names else self._uplink.update_resolvers(),
             is_lesson=lab.own != lab or CHAPTER_LABEL in (container.config.labels or ()),

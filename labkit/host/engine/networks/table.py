@@ -83,6 +83,11 @@ class NetworkTable:
         except NotFound:
             return None
 
+    def host_gateway(self) -> str:
+        """Return the address of `--add-host NAME:host-gateway`, or "" without a default bridge."""
+        bridge = self.get("bridge")
+        return "" if bridge is None else str(bridge.gateway(4) or "")
+
     def endpoints_of(self, container: str) -> dict[str, Endpoint]:
         """Return a container's endpoints by network name, in connection order."""
         return self.by_container.setdefault(container, {})

@@ -58,7 +58,7 @@ class Namespaces:
         remapping: UserRemapping,
     ) -> None:
         self._containers = containers
-        self._host = host
+        self.host = host
         self._remapping = remapping
 
     @contextmanager
@@ -77,7 +77,7 @@ class Namespaces:
                 mode: str = getattr(definition.host, attribute)
                 if mode == "host":
                     choices[kind] = NamespaceChoice.HOST
-                    host = self._host
+                    host = self.host
                     if (
                         kind == "uts"
                         and host is not None

@@ -5,9 +5,9 @@ build, `plan` selects its stages, and `stage` runs one of them (with `run_step` 
 `cache` holds Docker's rules for "Using cache". `ports` declares what a build acts through; the
 container engine provides the real RUN.
 
-Instructions have BuildKit's effect. For Docker's clients, `POST /build` has the progress lines,
-history entries and cache rules of the classic builder. labkit's own client asks for BuildKit's
-(`buildkit_build` and `buildkit_stage`), without BuildKit's gRPC protocol.
+Instructions have BuildKit's effect. `POST /build` has the progress lines, history entries and cache
+rules of the classic builder. buildx and labkit's own client get BuildKit's (`buildkit_build` and
+`buildkit_stage`).
 """
 
 from __future__ import annotations

@@ -42,7 +42,7 @@ from labkit.host.image.builder.dockerfile.instructions import Dockerfile, Stage
 from labkit.host.image.builder.dockerfile.lexer import DockerfileError
 from labkit.host.image.builder.dockerfile.parser import parse
 from labkit.host.image.builder.plan import BuildPlan, find_stage, make_plan
-from labkit.host.image.builder.ports import BuildOptions
+from labkit.host.image.builder.ports import BuildOptions, ClientDirectory
 from labkit.host.image.builder.remote_context import remote_tree
 from labkit.host.image.builder.source_trees import SpooledTree
 from labkit.host.image.builder.stage import StageBuild
@@ -62,11 +62,12 @@ _PREDEFINED_ALWAYS = frozenset(
 async def build(
     ports: BuildPorts,
     options: BuildOptions,
-    context: ByteSource,
+    context: ByteSource | ClientDirectory,
     contexts: ContextCache | None = None,
 ) -> AsyncGenerator[JsonDict, None]:
     """Build from `context` (a tar, maybe compressed) or `options.remote`, and yield the output.
 
+    A ClientDirectory needs `options.buildkit` and `options.dockerfile_content`.
     `contexts` has the files that the client left out after `options.offer`.
 
     An error before the first step (no Dockerfile, a parse error, a bad name) is raised. A later one
@@ -76,15 +77,22 @@ async def build(
     tags = [_parse_tag(text) for text in options.tags]
     scratch = ports.store.layers.make_temp_dir()
     tree: SpooledTree | None = None
+    directory = None
     try:
-        if options.remote:
+        if isinstance(context, ClientDirectory):
+            directory, tree = context, SpooledTree(scratch)
+            tree.ignore_rules = context.ignore_rules
+        elif options.remote:
             tree = await in_thread(remote_tree, options.remote, ports.fetch, scratch)
         elif contexts is not None and options.offer:
             tree = await contexts.read(context, scratch, options.directory, options.offer)
         else:
             tree = await in_thread(SpooledTree.from_tar, context, scratch)
-        output = _buildkit_output if options.buildkit else _classic_output
-        async with contextlib.aclosing(output(ports, options, tree, scratch, tags)) as lines:
+        if options.buildkit:
+            lines = _buildkit_output(ports, options, tree, scratch, tags, directory)
+        else:
+            lines = _classic_output(ports, options, tree, scratch, tags)
+        async with contextlib.aclosing(lines):
             async for line in lines:
                 yield line
     finally:
@@ -117,6 +125,7 @@ async def _buildkit_output(
     tree: SpooledTree,
     scratch: Path,
     tags: list[Reference],
+    directory: ClientDirectory | None,
 ) -> AsyncGenerator[JsonDict, None]:
     """Yield the events of `buildkit_build`; every error becomes the last line."""
     work: BuildState | None = None
@@ -127,6 +136,7 @@ async def _buildkit_output(
         dockerfile = await in_thread_if_large([tree], _read_dockerfile, tree, options)
         yield {"spans": dockerfile.spans}
         work, plan = _prepare_build(ports, options, dockerfile, tree, scratch)
+        work.client_directory = directory
         defaults = _global_arguments(dockerfile, replace(options, arguments={}))
         with work.held:
             events = build_events(work, plan, dockerfile, defaults, tags)
@@ -148,21 +158,37 @@ def _parse_tag(text: str) -> Reference:
 
 
 def _dockerfile_bytes(tree: SpooledTree, options: BuildOptions) -> bytes:
-    name = options.dockerfile.strip("/") or "Dockerfile"
+    text = options.dockerfile_content
+    if text is None:
+        text = find_dockerfile(tree, options.dockerfile)
+    if not text.strip():
+        raise InvalidParameter(f"the Dockerfile ({options.dockerfile}) cannot be empty")
+    return text
+
+
+def find_dockerfile(tree: SpooledTree, path: str) -> bytes:
+    """Return the content of a tree's Dockerfile. Raises NotFound and InvalidParameter."""
+    name = path.strip("/") or "Dockerfile"
     node = tree.find(name)
     # Docker falls back to the lowercase name too (builder/remotecontext/detect.go).
     if node is None and name == "Dockerfile":
         node = tree.find("dockerfile")
     if node is None or node.is_dir:
         raise NotFound(
-            f"Cannot locate specified Dockerfile: {options.dockerfile}",
+            f"Cannot locate specified Dockerfile: {path}",
             hint="use docker build -f NAME if the file has another name",
         )
     check_size(node.entry.size, "the Dockerfile", DOCKERFILE_BYTES_MAX)
-    text = b"".join(data for _, data in tree.content(node))
-    if not text.strip():
-        raise InvalidParameter(f"the Dockerfile ({options.dockerfile}) cannot be empty")
-    return text
+    return b"".join(data for _, data in tree.content(node))
+
+
+def read_ignore_file(tree: SpooledTree, path: str) -> IgnoreRules | None:
+    """Return the rules of a tree's file, or None if there is none. Raises InvalidParameter."""
+    node = tree.find(path)
+    if node is None or node.is_dir:
+        return None
+    check_size(node.entry.size, node.path, SETTINGS_BYTES_MAX)
+    return IgnoreRules(decode(b"".join(data for _, data in tree.content(node)), node.path))
 
 
 def _read_dockerfile(tree: SpooledTree, options: BuildOptions) -> Dockerfile:
@@ -171,11 +197,8 @@ def _read_dockerfile(tree: SpooledTree, options: BuildOptions) -> Dockerfile:
     dockerfile = parse(_dockerfile_bytes(tree, options))
     name = options.dockerfile.strip("/") or "Dockerfile"
     for pattern in _IGNORE_FILES:
-        ignore_file = tree.find(pattern.format(dockerfile=name))
-        if ignore_file is not None and not ignore_file.is_dir:
-            check_size(ignore_file.entry.size, ignore_file.path, SETTINGS_BYTES_MAX)
-            ignored = b"".join(data for _, data in tree.content(ignore_file))
-            rules = IgnoreRules(decode(ignored, ignore_file.path))
+        rules = read_ignore_file(tree, pattern.format(dockerfile=name))
+        if rules is not None:
             if rules:
                 tree.apply_ignore_rules(rules)
             break

@@ -19,7 +19,7 @@ from labkit.host.image.builder.build_record import StepRecord, cache_misses
 from labkit.host.image.builder.cache import BuildCache
 from labkit.host.image.builder.cache_mounts import CacheMounts
 from labkit.host.image.builder.dockerfile.expand import expand
-from labkit.host.image.builder.ports import BuildOptions, Fetcher, Puller, Runner
+from labkit.host.image.builder.ports import BuildOptions, ClientDirectory, Fetcher, Puller, Runner
 from labkit.host.image.builder.source_trees import SpooledTree, UnionTree
 from labkit.host.image.model import Image
 from labkit.host.image.platforms import require_platform
@@ -118,6 +118,8 @@ class BuildState:
     """The images found or pulled so far, by name and platform."""
     cache_images: list[Image] = field(default_factory=list)
     """The images of --cache-from."""
+    client_directory: ClientDirectory | None = None
+    """The source of `context`, if that is still empty when the build begins."""
     failed_line: int = 0
     """The Dockerfile line of the first instruction that failed."""
     steps: list[StepRecord] = field(default_factory=list)
@@ -230,13 +232,13 @@ class BuildState:
         async with self.pulling.setdefault(reference, asyncio.Lock()):
             try:
                 image = self.store.get(reference)
-                # An image without a tag has no name under which --pull could find a newer one.
-                if not self.options.pull or not image.repo_tags:
+                # An ID is not a name under which --pull could find a newer image.
+                if not self.options.pull or not image.repo_tags or reference == image.id:
                     return require_platform(image, reference, platform)
             except NotFound:
                 pass
             options = PullOptions(platform=platform)
-            auth = self._credentials(reference)
+            auth = await self._credentials(reference)
             if auth:
                 from labkit.host.image.registry.credentials import options_from_auth
 
@@ -246,8 +248,15 @@ class BuildState:
             image = await in_thread(self.store.get, reference)
             return require_platform(image, reference, platform)
 
-    def _credentials(self, reference: str) -> dict[str, Any]:
+    async def secret(self, name: str) -> bytes | None:
+        """Return a secret of `--secret`, or None if the build has none of that name."""
+        session = self.options.session
+        return await session.secret(name) if session else self.options.secrets.get(name)
+
+    async def _credentials(self, reference: str) -> dict[str, Any]:
         domain = parse(reference).domain
+        if self.options.session:
+            return await self.options.session.credentials(domain)
         keys = (_DOCKER_HUB,) if domain == DEFAULT_DOMAIN else (domain, f"https://{domain}")
         return next((dict(auth) for key in keys if (auth := self.options.registries.get(key))), {})
 

@@ -1,4 +1,4 @@
-"""A whole build in BuildKit's order, reported as events for labkit's own client.
+"""A whole build in BuildKit's order, reported as events for labkit's client and for buildx.
 
     {"vertex": NAME}                             a step has started
     {"vertex": NAME, "log" or "status": TEXT}    a RUN's output, or a line about the step
@@ -18,11 +18,13 @@ from collections.abc import AsyncGenerator, Iterator, Mapping
 from dataclasses import asdict, replace
 
 from labkit.base.dockerapi.image_reference import Reference
+from labkit.base.dockerapi.quantities import format_size
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.types import JsonDict
 from labkit.host.image.builder import image_config
 from labkit.host.image.builder.build_state import BuildState, Emit, in_thread
 from labkit.host.image.builder.buildkit_stage import BuildKitStage, vertex
+from labkit.host.image.builder.context_paths import context_paths
 from labkit.host.image.builder.dockerfile.checks import (
     CheckOptions,
     Finding,
@@ -55,6 +57,7 @@ async def build_events(
                 await events.put({"check": asdict(finding)})
             if not work.options.check_only:
                 raise_for_findings(findings if is_error else [])
+                await _load_context(work, plan, events.put)
                 await _build(work, plan, tags, events.put)
         finally:
             events.put_nowait(None)
@@ -103,6 +106,19 @@ async def _load_image(work: BuildState, name: str, platform: str, emit: Emit) ->
 
     async with vertex(emit, title):
         await work.image(name, platform, report_pull)
+
+
+async def _load_context(work: BuildState, plan: BuildPlan, emit: Emit) -> None:
+    """Fetch the files that the build reads, if they are still with the client."""
+    if work.client_directory is None:
+        return
+    paths = context_paths(plan.stages, work.resolved.values())
+    if paths == []:
+        return
+    title = "[internal] load build context"
+    async with vertex(emit, title):
+        size = await work.client_directory.load(work.context, paths or ())
+        await emit({"vertex": title, "status": f"transferring context: {format_size(size)} done"})
 
 
 def _stage_findings(work: BuildState, plan: BuildPlan) -> Iterator[Finding]:

@@ -49,7 +49,7 @@ async def vertex(emit: Emit, name: str) -> AsyncIterator[JsonDict]:
 
 
 class BuildKitStage(StageBuild):
-    """The executor of one stage for labkit's own client."""
+    """The executor of one stage, for labkit's client and for buildx."""
 
     step_origin = CACHED_STEP
 

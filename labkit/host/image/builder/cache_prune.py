@@ -34,8 +34,7 @@ def prune_records(
 ) -> dict[str, Any]:
     """Remove records, least recently used first, and return Docker's report.
 
-    A record must come before its parents. `filters`: id, type, description, inuse, shared, private,
-    until (as in Docker). Raises InvalidParameter.
+    A record must come before its parents. Raises InvalidParameter.
     """
     used_bytes = sum(record["Size"] for record in records)
     keep_bytes = limits.keep_bytes
@@ -44,17 +43,30 @@ def prune_records(
         if limits.used_bytes_max:
             excess = max(excess, used_bytes - limits.used_bytes_max)
         keep_bytes = max(keep_bytes, used_bytes - excess, 1)
-    cutoff_ns = _until_cutoff(filters.get("until", ()), store.now_ns())
-    used_ns = _last_uses(records)
     removed, freed = [], 0
-    for record in sorted(records, key=lambda record: used_ns[record["ID"]]):
+    for record in select_records(store, records, filters):
         if keep_bytes and used_bytes - freed <= keep_bytes:
             break
-        is_recent = cutoff_ns is not None and used_ns[record["ID"]] >= cutoff_ns
-        if not is_recent and _matches(record, filters) and remove(record["ID"]):
+        if remove(record["ID"]):
             removed.append(record["ID"])
             freed += record["Size"]
     return {"CachesDeleted": removed or None, "SpaceReclaimed": freed}
+
+
+def select_records(
+    store: ImageStore, records: Sequence[Mapping[str, Any]], filters: Mapping[str, Sequence[str]]
+) -> list[Mapping[str, Any]]:
+    """Return the records that match, least recently used first. Raises InvalidParameter.
+
+    `filters`: id, type, description, inuse, shared, private, until (as in Docker).
+    """
+    cutoff_ns = _until_cutoff(filters.get("until", ()), store.now_ns())
+    used_ns = _last_uses(records)
+    return [
+        record
+        for record in sorted(records, key=lambda record: used_ns[record["ID"]])
+        if (cutoff_ns is None or used_ns[record["ID"]] < cutoff_ns) and _matches(record, filters)
+    ]
 
 
 def _last_uses(records: Sequence[Mapping[str, Any]]) -> dict[str, int]:

@@ -1,7 +1,9 @@
-"""The files of recent build contexts, which labkit's client need not read and send again.
+"""The files of recent build contexts, which a client need not read and send again.
 
-The client asks for an offer: the files that the engine holds of its directory, each with the stamp
-that the client gave it. It leaves out the files whose stamp is unchanged. The archive's last
+buildx lists its files, and is asked for those that are not `held`.
+
+labkit's client asks for an offer: the files that the engine holds of its directory, each with the
+stamp that the client gave it. It leaves out the files whose stamp is unchanged. The archive's last
 member, named after the offer, lists the stamps of all files, whether they were sent or not.
 
 The contents stay in the unnamed spool files of the builds that received them, so nothing is left
@@ -35,7 +37,7 @@ _WASTE_MAX = 4
 
 
 @dataclass(frozen=True, slots=True)
-class _Context:
+class HeldFiles:
     """The held files of one directory, and their stamps, by path."""
 
     nodes: dict[str, TreeNode]
@@ -43,21 +45,25 @@ class _Context:
     size: int = 0
 
 
-_EMPTY = _Context({}, {})
+_EMPTY = HeldFiles({}, {})
 
 
 class ContextCache:
     """The held contexts of one engine. It is used on the event loop."""
 
     def __init__(self) -> None:
-        self._contexts: dict[str, _Context] = {}
-        self._offers: dict[str, _Context] = {}
+        self._contexts: dict[str, HeldFiles] = {}
+        self._offers: dict[str, HeldFiles] = {}
         self._timers: dict[str, asyncio.TimerHandle] = {}
+
+    def held(self, directory: str) -> HeldFiles:
+        """Return what is held of a directory."""
+        return self._contexts.get(directory, _EMPTY)
 
     def offer(self, directory: str) -> JsonDict:
         """Return the stamps of a directory's files, which stay until a build takes the offer."""
         name = f".labkit-stamps.{new_id()}"
-        self._offers[name] = self._contexts.get(directory, _EMPTY)
+        self._offers[name] = self.held(directory)
         self._expire_later(name)
         return {"name": name, "stamps": self._offers[name].stamps}
 
@@ -73,13 +79,17 @@ class ContextCache:
                 hint="run the build again",
             )
         tree, context = await in_thread(_complete, archive, scratch, offer, offered)
+        self.hold(directory, context)
+        return tree
+
+    def hold(self, directory: str, context: HeldFiles) -> None:
+        """Hold a directory's files for its next build, unless they are too many."""
         self._drop(directory)
         if not _is_too_much([context]):
             self._contexts[directory] = context
             self._expire_later(directory)
         while _is_too_much(list(self._contexts.values())):
             self._drop(next(iter(self._contexts)))
-        return tree
 
     def clear(self) -> None:
         """Release all contexts. An offer stays valid, because its build may be under way."""
@@ -101,7 +111,7 @@ class ContextCache:
             timer.cancel()
 
 
-def _is_too_much(contexts: list[_Context]) -> bool:
+def _is_too_much(contexts: list[HeldFiles]) -> bool:
     return (
         len(contexts) > _DIRECTORIES_MAX
         or sum(len(context.nodes) for context in contexts) > _FILES_MAX
@@ -110,8 +120,8 @@ def _is_too_much(contexts: list[_Context]) -> bool:
 
 
 def _complete(
-    archive: ByteSource, scratch: Path, offer: str, offered: _Context
-) -> tuple[SpooledTree, _Context]:
+    archive: ByteSource, scratch: Path, offer: str, offered: HeldFiles
+) -> tuple[SpooledTree, HeldFiles]:
     """Return the whole context, and the part of it to hold."""
     tree = SpooledTree.from_tar(archive, scratch)
     try:
@@ -127,12 +137,17 @@ def _complete(
     except BaseException:
         tree.close()
         raise
+    return tree, files_to_hold(nodes, stamps)
+
+
+def files_to_hold(nodes: dict[str, TreeNode], stamps: dict[str, str]) -> HeldFiles:
+    """Select the files that are worth holding, and keep their spools open beyond their trees."""
     spools = _spools_to_hold(nodes)
     for spool in spools:
         spool.is_shared = True
     nodes = {path: node for path, node in nodes.items() if node.spool in spools}
     size = sum(spool.size for spool in spools)
-    return tree, _Context(nodes, {path: stamps[path] for path in nodes}, size)
+    return HeldFiles(nodes, {path: stamps[path] for path in nodes}, size)
 
 
 def _take_stamps(tree: SpooledTree, name: str) -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""Bind and secret mounts of `RUN --mount`, which leave no trace in the layer."""
+"""The mounts of `RUN --mount`, which leave no trace in the layer."""
 
 from __future__ import annotations
 
@@ -54,21 +54,6 @@ def _copy_below(applier: LayerApplier, tree: SourceTree, directory: TreeNode, pr
         applier.add(_named(child.entry, path), tree.content(child) if is_file else ())
         if child.is_dir:
             _copy_below(applier, tree, child, path)
-
-
-def secret_file(mount: RunMount, content: bytes, folder: Path) -> BuildMount:
-    """Write a secret for one RUN to the scratch directory, by default readable only by
-    its owner.
-    """
-    path = folder / "secret"
-    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
-    with os.fdopen(fd, "wb") as file:
-        file.write(content)
-        # A rootless lab cannot chown to an ID outside its map.
-        with suppress(OSError):
-            os.chown(fd, mount.uid, mount.gid)
-        os.fchmod(fd, 0o400 if mount.mode is None else mount.mode)
-    return BuildMount("bind", mount.target, path, True)
 
 
 @contextmanager

@@ -7,6 +7,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Protocol
 
+from labkit.base.dockerapi.dockerignore import IgnoreRules
+from labkit.host.image.builder.source_trees import SpooledTree
 from labkit.host.image.model import Image
 from labkit.host.isolation.spec import RootSpec
 
@@ -15,14 +17,25 @@ Output = Callable[[bytes, bool], Awaitable[None]]
 
 
 @dataclass(frozen=True, slots=True)
+class SecretFile:
+    """The file of a secret mount, which the Runner keeps off the disk."""
+
+    content: bytes = field(repr=False)
+    uid: int
+    gid: int
+    mode: int
+
+
+@dataclass(frozen=True, slots=True)
 class BuildMount:
-    """A mount for one RUN: a `bind` of the directory or file `source`, or an empty `tmpfs`."""
+    """A mount for one RUN: a `bind` of the file or directory `source`, a `tmpfs` or a `secret`."""
 
     kind: str
     target: str
     source: Path | None = None
     readonly: bool = False
     options: str = ""
+    secret: SecretFile | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,11 +85,30 @@ Puller = Callable[..., AsyncIterator[dict[str, Any]]]
 """A function like labkit.host.offline.pull: `pull(store, reference, options=PullOptions(…))`."""
 
 
+class ClientSession(Protocol):
+    """A client that stays connected during the build, and answers when a step needs something."""
+
+    async def secret(self, name: str) -> bytes | None: ...
+    async def credentials(self, domain: str) -> dict[str, str]: ...
+    async def has_ssh_agent(self, name: str) -> bool: ...
+
+
+@dataclass(frozen=True, slots=True)
+class ClientDirectory:
+    """A build context that is still on the client's machine."""
+
+    ignore_rules: IgnoreRules
+    load: Callable[[SpooledTree, Sequence[str]], Awaitable[int]]
+    """Adds the files that match some patterns, or else all, to a tree. Returns the bytes sent."""
+
+
 @dataclass(frozen=True, slots=True)
 class BuildOptions:
-    """The query of `POST /build`."""
+    """The query of `POST /build`, or the attributes of BuildKit's Solve."""
 
     dockerfile: str = "Dockerfile"
+    dockerfile_content: bytes | None = None
+    """The Dockerfile itself, if it was sent apart from the context."""
     remote: str = ""
     """A URL or git repository that provides the context instead of the request body."""
     tags: Sequence[str] = ()
@@ -94,6 +126,8 @@ class BuildOptions:
     secrets: Mapping[str, bytes] = field(default_factory=dict)
     registries: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     """Credentials by registry, from the X-Registry-Config header."""
+    session: ClientSession | None = None
+    """The source of secrets and credentials, in the place of `secrets` and `registries`."""
     force_rm: bool = False
     """True if the container of a failed RUN is removed too (`--force-rm`)."""
     is_tidy: bool = True

@@ -26,9 +26,8 @@ from labkit.host.image.builder.mounts import (
     copy_bind_source,
     discard,
     mount_points_removed,
-    secret_file,
 )
-from labkit.host.image.builder.ports import BuildMount, RunRequest
+from labkit.host.image.builder.ports import BuildMount, RunRequest, SecretFile
 from labkit.host.image.builder.source_trees import SourceTree, UnionTree
 from labkit.host.image.layers.diff import diff_trees, write_upper
 from labkit.host.image.model import Image
@@ -59,7 +58,7 @@ class _ClampedWriter(TarWriter):
 
 async def run_step(build: StageState, step: Run) -> None:
     """Run the command and commit its changes, unless the step is cached."""
-    _check_entitlements(step)
+    await _check_entitlements(build, step)
     declared_args, proxy_args = build.run_arguments()
     step = replace(step, mounts=tuple(_expand_mount(build, mount) for mount in step.mounts))
     script, command = _script(step)
@@ -100,7 +99,8 @@ async def run_step(build: StageState, step: Run) -> None:
                 host_config=build.work.options.host_config,
             )
             # A container that is kept stores its request, so only the process gets the secrets.
-            with_secrets = replace(request, env=(*request.env, *_secret_variables(build, step)))
+            secret_variables = await _secret_variables(build, step)
+            with_secrets = replace(request, env=(*request.env, *secret_variables))
             with mount_points_removed(root, mounts):
                 code = await _run(build, with_secrets)
         if code:
@@ -127,7 +127,7 @@ async def run_step(build: StageState, step: Run) -> None:
         await build.emit_stream(f" ---> Removed intermediate container {short_id(identifier)}\n")
 
 
-def _check_entitlements(step: Run) -> None:
+async def _check_entitlements(build: StageState, step: Run) -> None:
     """Refuse a step that needs what this builder never grants."""
     if step.is_insecure:
         raise InvalidParameter(
@@ -135,12 +135,14 @@ def _check_entitlements(step: Run) -> None:
             hint="this builder runs no step with the host's privileges; use docker run "
             "--privileged for a privileged container",
         )
-    for mount in step.mounts:
-        if mount.kind == "ssh" and mount.required:
-            raise InvalidParameter(
-                f"unset ssh forward key {mount.id or 'default'}",
-                hint="this builder forwards no SSH agent; pass a key with --secret",
-            )
+    session = build.work.options.session
+    for mount in (mount for mount in step.mounts if mount.kind == "ssh"):
+        name = mount.id or "default"
+        hint = "this builder forwards no SSH agent; pass a key with --secret"
+        if session and await session.has_ssh_agent(name):
+            raise InvalidParameter(f"--ssh {name} is not supported", hint=hint)
+        if mount.required:
+            raise InvalidParameter(f"unset ssh forward key {name}", hint=hint)
 
 
 def _summary(build: StageState, argv: list[str]) -> str:
@@ -217,11 +219,11 @@ def _select_bind_source(tree: SourceTree, mount: RunMount, origin_name: str) -> 
     return select_sources(tree, mount.source or ".", word="RUN --mount", where=origin_name)
 
 
-def _secret_variables(build: StageState, step: Run) -> list[str]:
+async def _secret_variables(build: StageState, step: Run) -> list[str]:
     """Return the `env=` secrets of a RUN. Raises NotFound if a required one is missing."""
     variables = []
     for mount in step.mounts:
-        content = build.work.options.secrets.get(mount.id) if mount.env else None
+        content = await build.work.secret(mount.id) if mount.env else None
         if content is not None:
             variables.append(f"{mount.env}={content.decode(errors='surrogateescape')}")
         elif mount.env and mount.required:
@@ -261,9 +263,11 @@ async def _mounts(
             )
             mounts.append(await caches.enter(mount, stack, mount_dir, base))
         elif mount.kind == "secret":
-            secret = build.work.options.secrets.get(mount.id)
+            secret = await build.work.secret(mount.id)
             if secret is not None:
-                mounts.append(await in_thread(secret_file, mount, secret, mount_dir))
+                mode = 0o400 if mount.mode is None else mount.mode
+                file = SecretFile(secret, mount.uid, mount.gid, mode)
+                mounts.append(BuildMount("secret", mount.target, readonly=True, secret=file))
             elif mount.required:
                 raise _no_secret(mount)
         else:

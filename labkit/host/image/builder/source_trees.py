@@ -126,6 +126,17 @@ class Spool:
             self._file.seek(self._file.truncate(self.size))
         return digest.hexdigest()
 
+    def reserve(self, size: int) -> int:
+        """Return the offset of `size` new bytes, which `write` fills."""
+        self.size += size
+        self._file.seek(self.size)
+        return self.size - size
+
+    def write(self, offset: int, data: bytes) -> None:
+        while data:
+            count = os.pwrite(self._file.fileno(), data, offset)
+            offset, data = offset + count, data[count:]
+
     def read(self, offset: int, size: int) -> bytes:
         self._file.flush()
         return os.pread(self._file.fileno(), size, offset)
@@ -182,6 +193,11 @@ class SpooledTree:
             node.spool, node.offset = self._spool, self._spool.size
             node.digest = self._spool.append(content, entry.size)
         return self.insert(node)
+
+    def reserve(self, entry: TarEntry) -> TreeNode:
+        """Add a file. The caller writes its content to the node's spool, and sets its digest."""
+        offset = self._spool.reserve(entry.size)
+        return self.insert(TreeNode(entry.name, entry, offset, spool=self._spool))
 
     def insert(self, node: TreeNode) -> TreeNode:
         """Add a node, which may be another tree's, as `add` does."""

@@ -3,7 +3,7 @@
 import asyncio
 from pathlib import Path
 
-from labkit.daemon.workloads import node_mounts
+from labkit.host.engine.storage import node_mounts
 
 
 async def test_concurrent_requests_mount_one_tmpfs(tmp_path, monkeypatch):
