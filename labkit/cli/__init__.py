@@ -76,7 +76,6 @@ def _run(name: str, args: list[str]) -> int:
 
 def run_installed(program: str, argv: Sequence[str]) -> int:
     """Run `docker …`, `kubectl …` or `helm …` with the installed `program`, and record it."""
-    from labkit.base.variables import ENVIRONMENT, replace_environment  # noqa: TID251 - it replaces an installed client
     from labkit.cli.terminal.installed_client import needs_own_client, run_client
     from labkit.cli.terminal.recorded import run_recorded
     from labkit.client.selection import Selection
@@ -85,8 +84,6 @@ def run_installed(program: str, argv: Sequence[str]) -> int:
 
     def run() -> int:
         if needs_own_client(program, argv, selection):
-            # This process now takes the place of the real client, for which `labkit env` set it.
-            replace_environment({k: v for k, v in ENVIRONMENT.items() if k != "DOCKER_BUILDKIT"})
             return main(argv)
         return run_recorded(
             argv, lambda recorded: run_client(program, argv, recorded), selection, is_installed=True

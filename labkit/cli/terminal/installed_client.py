@@ -44,7 +44,7 @@ def _opens_shared_port(line: CommandLine, selection: Selection) -> bool:
 def _differs_from_cell(docker: str, line: CommandLine, selection: Selection) -> bool:
     """Return whether Docker's client would not do what the same line does in a cell."""
     if line.verb.endswith("build"):
-        return True  # it uses its legacy builder here, which lacks options such as --secret
+        return True  # it may lack buildx, and does not tell the engine which directory it builds
     if line.verb.startswith("context") or line.flags.get("context"):
         return True  # it does not know the lab's nodes
     is_compose = line.program == "compose"

@@ -19,6 +19,9 @@ from labkit.client.selection import IMPLICIT_HOST_VARIABLE
 from labkit.commands.lab.shell import exec_line, exec_python
 from labkit.records.exam_journal import JOURNAL, marker_file
 
+INSTALLED_CLIENT_VARIABLE = "LABKIT_INSTALLED_CLIENT"
+"""Set by `labkit env` when it prepares a shell for the real `docker` in a lesson's lab."""
+
 _RUN_INSTALLED = "from labkit import cli; sys.exit(cli.run_installed(sys.argv[1], sys.argv[2:]))"
 _NO_HELM = "echo 'helm is not installed: labkit tools install helm' >&2; exit 127\n"
 
@@ -33,10 +36,9 @@ def write_scripts(parent: Path, *, hides_installed: bool, paths: LabPaths) -> Pa
         '    if [ -e "$config" ]; then export KUBECONFIG="$config"; else unset KUBECONFIG; fi\n'
         "fi\n"
     )
-    # `labkit env` sets DOCKER_BUILDKIT=0 when it prepares a shell for the real client.
     chosen_host = (
         f'chosen=$DOCKER_HOST; [ "$chosen" = "${IMPLICIT_HOST_VARIABLE}" ] && '
-        '[ "$DOCKER_BUILDKIT" != 0 ] && chosen=\n'
+        f'[ -z "${INSTALLED_CLIENT_VARIABLE}" ] && chosen=\n'
     )
     # In an exam, labkit's clients run, because those are what the replay has.
     marker = quote(str(marker_file(paths)))

@@ -110,8 +110,8 @@ TABLE = Tree(
             "env",
             "[OPTIONS] [LAB]",
             'Print shell lines that point docker at the lab\n\nUse them with: eval "$(labkit env)"'
-            "\n\nWith LAB, such as chapter-05, exercise-09, practice or own, the shell moves to "
-            "that lab and names it in its prompt.",
+            "\n\nIt starts the lab. With LAB, such as chapter-05, exercise-09, practice or own, "
+            "the shell moves to that lab and names it in its prompt.",
             "daemon:env",
             operands=(0, 1),
             flags="""

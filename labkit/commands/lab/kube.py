@@ -193,7 +193,6 @@ def docker_env(call: Call) -> None:
     command = " ".join(["labkit kube docker-env", *call.args])
     call.surface.out(
         f"export DOCKER_HOST={shlex.quote('unix://' + node['docker_socket'])}\n"
-        "export DOCKER_BUILDKIT=0\n"
         f'# Run this to point your shell at {node["name"]}:\n# eval "$({command})"\n'
     )
 

@@ -15,6 +15,7 @@ from labkit.client.node_contexts import node_contexts
 from labkit.client.selection import IMPLICIT_HOST_VARIABLE, Selection
 from labkit.client.targets.selection import selected_engine
 from labkit.commands.docker.context.real_client import hides_own_config, write_lab_config
+from labkit.commands.lab.client_scripts import INSTALLED_CLIENT_VARIABLE
 from labkit.commands.lab.shell_lab import assignments, changes, entering_lines, leaving_lines
 from labkit.commands.terminal import resume_lesson
 from labkit.records.labs.labs import lab_at
@@ -23,10 +24,6 @@ if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
 
-_DEPRECATION = (
-    "With DOCKER_BUILDKIT=0, docker build says that the legacy builder is deprecated. "
-    "That is harmless: the lab's builder runs the Dockerfile."
-)
 _NO_CONTEXTS = (
     "Your own Docker configuration stays in use. "
     "For `docker --context NODE`, add --contexts, which hides your logins in this shell."
@@ -83,17 +80,15 @@ def _enter_lesson(call: Call, selection: Selection) -> Selection:
 def _client_lines(call: Call, selection: Selection, *, is_fish: bool) -> list[str]:
     paths, node = selection.paths, call.flags["node"]
     resume_lesson(paths)
+    if paths == paths.own and not call.flags["builtin"]:
+        ensure_daemon(paths)  # which Docker's client cannot do
     docker_socket = _node_socket(node, paths) if node else paths.docker_socket
-    # A client with buildx would otherwise ask for BuildKit, which the engine does not have.
-    values: dict[str, str | None] = {
-        "DOCKER_HOST": f"unix://{docker_socket}",
-        "DOCKER_BUILDKIT": "0",
-    }
-    if (
-        selection.engine.defaults_to_lab
-    ):  # only a node that the user names overrides the lesson's context
+    values: dict[str, str | None] = {"DOCKER_HOST": f"unix://{docker_socket}"}
+    if selection.engine.defaults_to_lab:
+        values[INSTALLED_CLIENT_VARIABLE] = "1"
+        # Only a node that the user names overrides the lesson's context.
         values[IMPLICIT_HOST_VARIABLE] = "" if node else values["DOCKER_HOST"]
-    comments = [] if lab_at(paths) else [_DEPRECATION]
+    comments = []
     # Outside a lesson only while a cluster runs, or kubectl would miss the user's own.
     if paths.kubeconfig.exists() or paths != paths.own:
         values["KUBECONFIG"] = str(paths.kubeconfig)
@@ -112,7 +107,7 @@ def _client_lines(call: Call, selection: Selection, *, is_fish: bool) -> list[st
 
 
 def _names_to_unset(selection: Selection) -> list[str]:
-    names, paths = ["DOCKER_HOST", "DOCKER_BUILDKIT"], selection.paths
+    names, paths = ["DOCKER_HOST", INSTALLED_CLIENT_VARIABLE], selection.paths
     if selection.engine.config_dir.parent == paths.home:
         names.append("DOCKER_CONFIG")
     if Path(selection.environment().get("KUBECONFIG", "")).parent == paths.run:

@@ -289,7 +289,7 @@ def run_open(notebook: NotebookKernel, words: list[str], surface: NotebookSurfac
         "The same lab from a terminal (JupyterLab: File → New → Terminal):\n\n"
         "  labkit docker ps                  the command line of these magics\n"
         "  labkit docker run -it busybox sh  with a terminal of its own\n"
-        f"  export DOCKER_HOST=unix://{paths.docker_socket} DOCKER_BUILDKIT=0\n"
+        f"  export DOCKER_HOST=unix://{paths.docker_socket}\n"
         "  docker ps                         the real client, at this engine\n"
     )
     return 0

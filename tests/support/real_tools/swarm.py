@@ -95,7 +95,6 @@ def lab_with_docker_nodes(directory):
         "PATH": os.environ["PATH"],
         "HOME": str(directory),
         "DOCKER_CONFIG": str(directory / "config"),
-        "DOCKER_BUILDKIT": "0",
         "LABKIT_HOME": str(directory / "home"),
         "LABKIT_RUN": str(directory / "run"),
         "LABKIT_LESSON_LABS": "off",

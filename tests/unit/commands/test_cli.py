@@ -84,12 +84,13 @@ def test_an_unknown_command_gets_a_suggestion(
 
 
 def test_env_points_docker_at_the_lab(
-    capsys: pytest.CaptureFixture[str], own_lab: LabPaths
+    capsys: pytest.CaptureFixture[str], own_lab: LabPaths, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr("labkit.commands.lab.shell_variables.ensure_daemon", lambda paths: paths)
     assert cli.main(["env"]) == 0
     output = capsys.readouterr().out
     assert f"export DOCKER_HOST=unix://{own_lab.docker_socket}" in output
-    assert "export DOCKER_BUILDKIT=0\n" in output
+    assert "DOCKER_BUILDKIT" not in output
     assert "KUBECONFIG" not in output  # or kubectl would miss the user's own cluster
     own_lab.kubeconfig.parent.mkdir(parents=True, exist_ok=True)
     own_lab.kubeconfig.touch()  # as while a cluster runs

@@ -1,9 +1,12 @@
 """The contexts of nodes beside the user's own Docker configuration."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from labkit import cli
 from labkit.client.selection import Selection
+from labkit.commands.lab import shell_variables
 
 
 @pytest.fixture(autouse=True)
@@ -13,6 +16,7 @@ def lab_with_a_node(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
     monkeypatch.setenv("LABKIT_RUN", str(tmp_path / "run"))
+    monkeypatch.setattr(shell_variables, "ensure_daemon", Mock())
     (tmp_path / "run/nodes/alpha").mkdir(parents=True)
 
 
@@ -44,6 +48,8 @@ def test_the_context_of_a_removed_node_is_dropped(tmp_path):
     assert not (tmp_path / ".docker").exists()
 
 
-def test_the_deprecation_notice_of_the_real_client_is_explained(capsys):
+def test_the_lab_is_started_for_the_real_client_only():
+    cli.main(["env", "--unset"])
+    shell_variables.ensure_daemon.assert_not_called()
     cli.main(["env"])
-    assert "legacy builder is deprecated. That is harmless" in capsys.readouterr().out
+    shell_variables.ensure_daemon.assert_called_once_with(Selection.from_environment().paths)

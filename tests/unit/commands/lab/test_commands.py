@@ -131,7 +131,7 @@ def test_invalid_load_arguments_send_no_request(line):
         ("service shop/web", "http://127.0.0.1:30080\n"),
         (
             "docker-env lab-1",
-            """export DOCKER_HOST='unix:///run/it'"'"'s/docker.sock'\nexport DOCKER_BUILDKIT=0\n""",
+            """export DOCKER_HOST='unix:///run/it'"'"'s/docker.sock'\n""",
         ),
         ("status", "The cluster runs: 1 of 1 nodes ready, 3 pods.\n"),
     ],
