@@ -6,8 +6,7 @@ The scenes are files, log, containers, compose, swarm, kube and course (everyday
 command runs as a magic in a kernel, with labkit's client in a terminal, and with the real client on
 the lab. Each time is divided by that of the real tool: Docker's client on Docker Engine, or kubectl
 on the cluster of --kubeconfig. Without such a cluster, the real tool is kubectl on the lab.
-`growth` is the time for ten times the input, over that for the usual one, in a terminal. `floor` is
-Docker's client sending its build context to a server that discards it.
+`growth` is the time for ten times the input, over that for the usual one, in a terminal.
 
 The contestants take turns, and each time is the shortest of the rounds, because other work on the
 machine only adds to a time. On a busy machine use --cpu, which counts the CPU time of the client,
@@ -38,10 +37,9 @@ from jupyter_client.blocking import BlockingKernelClient
 from jupyter_client.manager import KernelManager
 
 from tests.bench.everyday_scenes import SCENES, Case, Stage
-from tests.bench.nobody import nobody
 from tests.bench.peers import dockerd
 
-_COLUMNS = ("magic", "terminal", "client", "floor")
+_COLUMNS = ("magic", "terminal", "client")
 _TIMEOUT_S = 600
 
 
@@ -139,10 +137,8 @@ class Contest:
             "KUBECACHEDIR": f"{root}/kubectl-cache",
         }
         self._terminal = Program(env, "labkit ")
-        # Docker's client cannot use BuildKit with labkit.
-        self._client = Program({**env, "DOCKER_BUILDKIT": "0"})
-        self._floor = Program({**self._client.env, "DOCKER_HOST": f"unix://{root}/nobody.sock"})
-        stack.enter_context(nobody(root / "nobody.sock"))
+        is_earlier = options.venv != Path(sys.prefix)  # up to 0.11, labkit lacked BuildKit's API
+        self._client = Program({**env, "DOCKER_BUILDKIT": "0"} if is_earlier else env)
         stack.callback(self._terminal.run, root, "down")
         self._terminal.run(root, "up && docker pull busybox && docker save -o base.tar busybox")
         daemon = int(re.findall(r"\d+", (root / "run/labkitd.pid").read_text())[0])
@@ -201,8 +197,6 @@ class Contest:
             contestants["client"] = self._client
         if tool in self._real:
             contestants["real"] = self._real[tool]
-        if case.has_floor:
-            contestants["floor"] = self._floor
         return contestants
 
     def _time(self, case: Case, directory: Path) -> dict[str, float]:
@@ -231,8 +225,7 @@ class Contest:
             cell = f"{times[column]:.3f}" if column in times else ""
             if cell and real_s:
                 cell += f" ×{times[column] / real_s:<5.2f}"
-                if column != "floor":
-                    self.ratios.append((times[column] / real_s, f"{case.name}, {size}, {column}"))
+                self.ratios.append((times[column] / real_s, f"{case.name}, {size}, {column}"))
             row += f"{cell:>16}"
         print(row + (f"{growth:8.1f}" if growth else ""), flush=True)
 

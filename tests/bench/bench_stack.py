@@ -44,7 +44,7 @@ def chapter(folder: Path) -> None:
 
 def docker(engine: Engine, *args: str, given: bytes | None = None) -> bytes:
     """What the client prints. Raises RuntimeError."""
-    environment = {**os.environ, "DOCKER_HOST": f"unix://{engine.api.path}", "DOCKER_BUILDKIT": "0"}
+    environment = {**os.environ, "DOCKER_HOST": f"unix://{engine.api.path}"}
     result = subprocess.run(["docker", *args], env=environment, input=given, capture_output=True)
     if result.returncode:
         raise RuntimeError(f"docker {' '.join(args)}: {result.stderr.decode()[-500:]}")

@@ -31,8 +31,6 @@ class Case:
     line: str
     before: str = ""
     after: str = ""
-    has_floor: bool = False
-    """True if the time of Docker's client alone is measured too."""
 
 
 @dataclass(frozen=True)
@@ -79,9 +77,9 @@ def files(stage: Stage) -> Iterator[Case]:
     stage.everywhere(f"{build} && docker run -d --name box busybox sleep 1d")
     time.sleep(3)  # labkit's client trusts the stamps of older files only
     stage.in_lab(f"labkit {build}")
-    yield Case("build-unchanged", build, has_floor=True)
-    yield Case("build-edit-beside", build, "date +%N > app/main.js", has_floor=True)
-    yield Case("build-edit-among", build, "date +%N > app/modules/index.js", has_floor=True)
+    yield Case("build-unchanged", build)
+    yield Case("build-edit-beside", build, "date +%N > app/main.js")
+    yield Case("build-edit-among", build, "date +%N > app/modules/index.js")
     yield Case("cp-in", "docker cp app/modules box:/in", after="docker exec box rm -r /in")
     stage.everywhere("docker cp app/modules box:/modules")
     yield Case("cp-out", "docker cp box:/modules out", after="rm -r out")

@@ -1,7 +1,7 @@
 """An engine that does nothing, at once: what Docker's client takes for itself.
 
-It answers the four requests of `docker run -d` (ping, create, wait, start), `docker ps` and
-`docker build`, so that a benchmark can say how much of its figure no engine could save.
+It answers the four requests of `docker run -d` (ping, create, wait, start) and `docker ps`,
+so that a benchmark can say how much of its figure no engine could save.
 """
 
 from __future__ import annotations
@@ -14,8 +14,6 @@ from pathlib import Path
 
 _HEAD = b"Api-Version: 1.41\r\nOstype: linux\r\nContent-Type: application/json\r\n"
 _CREATED = b'{"Id":"' + b"a" * 64 + b'","Warnings":[]}\n'
-_LAST_CHUNK = b"\0\r\n0\r\n\r\n"
-"""The end of a tar archive in a chunked body."""
 
 
 def _answer(line: bytes) -> bytes:
@@ -34,8 +32,6 @@ def _answer(line: bytes) -> bytes:
         )
     if b"/wait" in line:  # its answer begins at once and ends with the container
         return b"HTTP/1.1 200 OK\r\n" + _HEAD + b"Transfer-Encoding: chunked\r\n\r\n"
-    if b"/build" in line:
-        return b"HTTP/1.1 200 OK\r\n" + _HEAD + b"Content-Length: 0\r\n\r\n"
     if line.startswith(b"GET"):
         return b"HTTP/1.1 200 OK\r\n" + _HEAD + b"Content-Length: 3\r\n\r\n[]\n"
     return b"HTTP/1.1 204 No Content\r\n" + _HEAD + b"\r\n"
@@ -50,15 +46,7 @@ class _Handler(socketserver.StreamRequestHandler):
                     if header.lower().startswith(b"content-length:"):
                         length = int(header.partition(b":")[2])
                 self.rfile.read(length)
-                if b"/build" in line:
-                    self._discard_archive()
                 self.wfile.write(_answer(line))
-
-    def _discard_archive(self) -> None:
-        """Read a chunked body up to its last chunk, without the cost of parsing the others."""
-        end = b""
-        while not end.endswith(_LAST_CHUNK) and (data := self.rfile.read1(1 << 20)):
-            end = end[-len(_LAST_CHUNK) :] + data[-len(_LAST_CHUNK) :]
 
 
 class _Server(socketserver.ThreadingUnixStreamServer):
