@@ -14,7 +14,13 @@ from labkit.lessons.outline.index import chapters, lesson_of
 from labkit.lessons.outline.lesson import Step
 from labkit.lessons.outline.question import question_before
 from labkit.lessons.outline.why import Why
-from labkit.lessons.progress.store import TOPICS, counted_predictions, stored_cards, update_card
+from labkit.lessons.progress.store import (
+    TOPICS,
+    choice_times,
+    counted_predictions,
+    stored_cards,
+    update_card,
+)
 from labkit.lessons.progress.upgrade import was_expected
 from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import course_files
@@ -75,6 +81,7 @@ def _stored_cards() -> dict[str, ReviewCard]:
 
 def _prediction_cards(course: Path) -> Iterator[ReviewCard]:
     predictions, topics = counted_predictions(), load_course(course).topics
+    due_times = {key: at + INTERVALS_DAYS[0] * DAY_S for key, at in choice_times().items()}
     for chapter in chapters(course) if predictions else ():
         lesson, topic = lesson_of(chapter), topics.get(chapter.number, "")
         for step in lesson.steps:
@@ -85,13 +92,13 @@ def _prediction_cards(course: Path) -> Iterator[ReviewCard]:
                         is_right = chosen == step.expected
                     else:
                         is_right = was_expected(question.key, answer)
-                    due = None if is_right else 0.0
+                    due = None if is_right else due_times.get(question.key, 0)
                     yield ReviewCard(question.key, topic, int(is_right), due, chapter.number, step)
             if step.why:
                 key = lesson.why_key(step.why)
                 if chosen := step.why.names.chosen(predictions.get(key)):
                     is_right = chosen == step.why.expected
-                    due = None if is_right else 0.0
+                    due = None if is_right else due_times.get(key, 0)
                     yield ReviewCard(
                         key, topic, int(is_right), due, chapter.number, step, why=step.why
                     )

@@ -9,7 +9,8 @@ The files are in the answers directory (`records/course/answers.py`):
     marks       an exercise's latest marks, for the course panel; no grader reads them.
                 `scores:NAME` has each check's score, and `SOURCE:NAME` a score, its maximum and
                 the identity of the checks that gave it
-    notebook    `predicted:KEY`, the latest choice's name; `counted:KEY`, that before the result
+    notebook    `predicted:KEY`, the latest choice's name; `counted:KEY`, that before the result;
+                `chosen-at:KEY`, when the one that counts was made
     practice    `card:KEY`, a review card; the state of the commands `drill`, `exam` and `review`
 
 The IDs of all computers that share a course copy count, and the highest of their counts.
@@ -18,6 +19,7 @@ What holds only for one lab is stored in that lab instead: see `lessons/tutor/jo
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
@@ -47,6 +49,7 @@ if TYPE_CHECKING:
 _COURSE, _PLACES, _PREDICTIONS = "course", "places", "notebook"
 PRACTICE = "practice"
 _PREDICTED, _COUNTED, _CARD = "predicted:", "counted:", "card:"
+_CHOSEN_AT = "chosen-at:"
 _MarkSource = Literal["check", "required", "handin"]
 """`required` is the last check without its optional levels."""
 _snapshot: ContextVar[dict[str, list[Any]] | None] = ContextVar("progress", default=None)
@@ -318,6 +321,8 @@ def latest_mark(copy: Path, exercise: str, source: _MarkSource) -> dict[str, flo
 def record_choice(key: str, choice: str) -> None:
     """Store the answer to a question of the current notebook, which may be an exercise."""
     record(_PREDICTED + key, choice)
+    if answers_file() == answers_file(_PREDICTIONS):  # an exercise's are handed in, not reviewed
+        _record_choice_time(key)
 
 
 def expected_for(key: str) -> str | None:
@@ -329,12 +334,27 @@ def expected_for(key: str) -> str | None:
 def store_prediction(key: str, choice: str) -> None:
     """Store the answer to a chapter's question."""
     record(_PREDICTED + key, choice, exercise=_PREDICTIONS)
+    _record_choice_time(key)
+
+
+def _record_choice_time(key: str) -> None:
+    if _COUNTED + key not in _read(_PREDICTIONS):
+        record(_CHOSEN_AT + key, int(time.time()), exercise=_PREDICTIONS)
+
+
+def choice_times() -> dict[str, int]:
+    """Return the Unix time of each counted answer in the chapters that has one, by key."""
+    return {
+        key.removeprefix(_CHOSEN_AT): value
+        for key, value in _read(_PREDICTIONS).items()
+        if key.startswith(_CHOSEN_AT) and isinstance(value, int) and 0 <= value < 1e11
+    }
 
 
 def store_judged_choice(key: str, choice: str) -> None:
     """Store an answer that got its verdict at once, so that only the first one counts."""
-    update(_COUNTED + key, lambda first: first or choice, exercise=_PREDICTIONS)
     store_prediction(key, choice)
+    update(_COUNTED + key, lambda first: first or choice, exercise=_PREDICTIONS)
 
 
 def stored_predictions() -> dict[str, object]:
