@@ -35,6 +35,7 @@ _QUIET_POLL_S = 3.0
 _QUIET_AFTER_S = 10.0
 _HEARTBEAT_TIMEOUT_S = 25.0
 _MIN_WIDTH, _MAX_WIDTH, _MAX_HEIGHT = 360, 940, 940
+_LAB_STOPPED = "the lab has stopped, and has kept your work. Run the next cell to start it again"
 
 
 def view_module(name: str) -> str:
@@ -226,9 +227,16 @@ class LiveView(View):
         except NotFound as error:
             fresh = {**self.state, "error": f"{error} (this is the last known state)"}
         except (LabkitError, OSError) as error:
-            fresh = {**self.state, "error": str(error) or type(error).__name__}
+            fresh = {**self.state, "error": self._describe(error)}
         if fresh != self.state:
             self.state = fresh
+
+    def _describe(self, error: LabkitError | OSError) -> str:
+        """Return why the view is not live. A client's message would only name a socket."""
+        paths = self._lab.selection.paths if self._lab else None
+        if paths and str(paths.run) in str(error) and not paths.lab_socket.exists():
+            return _LAB_STOPPED
+        return str(error) or type(error).__name__
 
     def _layouts(self, widths: Sequence[int]) -> list[dict[str, Any]]:
         if self._pane is None:

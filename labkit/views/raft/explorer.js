@@ -174,7 +174,7 @@ export class Explorer {
 
   showResting() {
     this.ring.clearFlights();
-    const news = this.state.change?.say || this.trace.summary(this.trace.last);
+    const news = this.trace.news || this.trace.summary(this.trace.last);
     if (!this.state.error) this.frame.say(`${news} ${RESTING}`);
   }
 
@@ -233,7 +233,7 @@ export class Explorer {
     const isLive = isPresent && !state.error && !state.is_recording;
     frame.showHead({ title: `Raft: ${title}`, error: state.error, isLive });
     if (step) frame.say(step.say);
-    else if (isPresent) frame.say(state.change?.say || trace.summary(at));
+    else if (isPresent) frame.say(trace.news || trace.summary(at));
     else frame.say(`${this.isLive && !trace.replay ? "" : trace.caption(at)} ${this.controls.caption}`.trim());
   }
 

@@ -45,11 +45,14 @@ class Present:
                 self._step = event["step"]
                 self._take(event)
 
-    def change(self) -> JsonDict:
-        """Return the state's `change`: the latest fault, and the servers' reactions to it."""
+    def news(self) -> str:
+        """Return sentences on the latest fault, and on the servers' reactions to it.
+
+        They are sent with the events that they tell of, so that the picture cannot be older.
+        """
         news = list(self._news.items())
         del news[1 : 1 - _SENTENCES_MAX]
-        return {"say": " ".join(sentence for _, sentence in news)}
+        return " ".join(sentence for _, sentence in news)
 
     def actions(self) -> list[JsonDict]:
         """Return the faults and the repairs that apply now. They are attached to servers' names.

@@ -153,11 +153,12 @@ class RaftView {
   extendTrace(piece) {
     const { trace, playback, controls } = this.explorer;
     const serverCount = trace.nodes.length;
+    const hasNews = piece.has_news || piece.news !== trace.news;
     if (!playback.extend(piece)) return this.send({ type: "pull" });
     if (trace.nodes.length !== serverCount) this.explorer.draw();
-    if (piece.has_news) playback.wake();
+    if (hasNews) playback.wake();
     // The picture must not be older than the sentence about it.
-    if (piece.has_news && playback.isFollowing) playback.seek(trace.last);
+    if (hasNews && playback.isFollowing) playback.seek(trace.last);
     controls.steps.update();
     if (this.needsTrimming) this.send({ type: "pull" });
   }

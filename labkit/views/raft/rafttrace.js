@@ -43,6 +43,7 @@ export class Trace {
   add(piece) {
     const names = { ...this.meta.names, ...piece.meta.names }; // managers may have joined
     this.meta = { ...this.meta, names, elected_at: piece.meta.elected_at };
+    this.news = piece.news; // about a live swarm, as of its last event
     Object.assign(this.entries, piece.entries);
     for (const event of piece.events) {
       if (event.step !== this.first + this.events.length) {

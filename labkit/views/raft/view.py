@@ -110,7 +110,7 @@ class RaftView(LiveView):
         self._present = Present(piece) if live else None
         self._load_count += 1
         return {
-            **self._present_state(),
+            "actions": self._actions(),
             "load": self._load_count,
             "tour": tour_state(self._trace) if is_tour(self._trace) else None,
             "election": _narrated_election(piece)
@@ -129,10 +129,8 @@ class RaftView(LiveView):
             "error": "",
         }
 
-    def _present_state(self) -> dict[str, Any]:
-        if self._present is None:
-            return {"actions": [], "change": None}
-        return {"actions": self._present.actions(), "change": self._present.change()}
+    def _actions(self) -> list[dict[str, Any]]:
+        return self._present.actions() if self._present else []
 
     def _start_narration(self, piece: Mapping[str, Any]) -> dict[str, Any]:
         """Narrate a piece from its base state, and record where the next piece starts."""
@@ -150,8 +148,8 @@ class RaftView(LiveView):
                 self._send_new_events()
                 error = ""
             except (LabkitError, OSError) as problem:
-                error = str(problem) or type(problem).__name__
-            self.state = {**self.state, **self._present_state(), "error": error}
+                error = self._describe(problem)
+            self.state = {**self.state, "actions": self._actions(), "error": error}
 
     def _send_new_events(self) -> None:
         # After a rest there may be many pages, and the oldest events may be gone.
@@ -165,7 +163,8 @@ class RaftView(LiveView):
             if events and self._present is not None:
                 self._present.extend(piece)
                 self._after = int(piece["next"])
-                self.send({"type": "piece", "view": "", **with_narration(piece, self._narrator)})
+                narrated = with_narration(piece, self._narrator)
+                self.send({"type": "piece", "view": "", "news": self._present.news(), **narrated})
             if len(events) < PAGE_EVENTS:
                 return
 
@@ -176,8 +175,7 @@ class RaftView(LiveView):
 
     def saved_traits(self) -> dict[str, Any]:
         """Return the run as a recording. A live view would ask the kernel for its events."""
-        state: dict[str, Any] = {**self.state, "mode": "recorded", "why": ""}
-        state |= {"actions": [], "change": None}
+        state: dict[str, Any] = {**self.state, "mode": "recorded", "why": "", "actions": []}
         if election := state["election"]:
             state |= {"meta": {"title": "the last election"}, "at": len(election["events"]) - 1}
             state["election"] = None
@@ -205,7 +203,7 @@ class RaftView(LiveView):
         messages: list[dict[str, Any]] = []
         while piece["events"] or not messages:
             present.extend(piece)
-            narrated = with_narration(piece, narrator)
+            narrated = with_narration(piece, narrator) | {"news": present.news()}
             messages.append({"type": "piece", "view": view, "fresh": not messages, **narrated})
             after = int(piece["next"])
             if len(piece["events"]) < PAGE_EVENTS:

@@ -133,3 +133,17 @@ def test_an_ended_view_keeps_the_picture_of_its_last_moment(lab: FakeLab, fast: 
     view._heard(view, {"type": "beat", "view": "a"}, [])
     assert not view.is_polling
     assert (view.state["others"], view.state["error"]) == (7, "the chapter was left")
+
+
+def test_a_view_says_that_its_lab_has_stopped_and_names_no_socket(lab: FakeLab) -> None:
+    client = lab.lab_client()
+    view = NamespacesView(client)
+    view.attach(client)
+    socket = client.selection.paths.docker_socket
+    lab.routes[ROUTE] = Unavailable(f"Cannot connect to the Docker daemon at unix://{socket}.")
+    view.refresh()
+    assert view.state["error"].startswith("the lab has stopped")
+    lab.routes[ROUTE] = Unavailable("Cannot connect to the Docker daemon at tcp://other:2375.")
+    view.refresh()
+    assert "tcp://other:2375" in view.state["error"]
+    view.close()

@@ -217,7 +217,9 @@ def test_a_live_view_sends_new_events_and_forwards_requests_to_the_lab(
     view.close()
 
 
-def test_a_live_view_offers_what_applies_and_says_who_reacted_and_why() -> None:
+def test_a_live_view_offers_what_applies_and_says_who_reacted_and_why(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     live = RollingTrace({"swarm": "x1", "names": {"1": "a", "2": "b", "3": "c"}})
     states: dict[int, dict[str, Any]] = {}
     for event in play("election", 3, 1).events:
@@ -238,12 +240,16 @@ def test_a_live_view_offers_what_applies_and_says_who_reacted_and_why() -> None:
     live.record(10**12, "crash", leader, {}, states[leader] | {"up": False})
     won = {"role": "leader", "term": 9, "votes": [first, second]}
     live.record(10**12 + 1, "deliver", first, {"from": second, "id": 0}, states[first] | won)
+    sent: list[dict[str, Any]] = []
+    monkeypatch.setattr(view, "send", lambda content, buffers=None: sent.append(content))
     view.refresh()
     assert commands(leader) == [f"restart {name[leader]}"]
-    assert view.state["change"] == {
-        "say": f"{name[leader]} has stopped. {name[first]} won term 9, because {name[second]} "
-        "voted for it: 2 of 3 votes with its own.",
-    }
+    [piece] = sent  # the sentence comes with the events, so that no picture is older
+    assert [event["kind"] for event in piece["events"]] == ["crash", "deliver"]
+    assert piece["news"] == (
+        f"{name[leader]} has stopped. {name[first]} won term 9, because {name[second]} "
+        "voted for it: 2 of 3 votes with its own."
+    )
     assert view.saved_traits()["state"]["actions"] == []
     view.end("as it was")
     view.refresh()
