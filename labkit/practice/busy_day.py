@@ -7,6 +7,7 @@ whole game. views/objects/busy_day.py has the rules.
 from __future__ import annotations
 
 import itertools
+import math
 import secrets
 import time
 from collections.abc import Callable, Sequence
@@ -78,8 +79,10 @@ class Referee:
                 self._moves.scale(self._replica_set, self._original)
 
     def _run_days(self) -> None:
-        for rounds in itertools.cycle(DAYS):
+        for number, rounds in enumerate(itertools.cycle(DAYS)):
             try:
+                if number == 0 and self._call.flags["wait"]:
+                    self._wait_for_start()
                 self._play(rounds)
                 if not self._wait(lambda: self._phase == "again", PATIENCE_S):
                     return
@@ -90,6 +93,12 @@ class Referee:
             self._play(rounds)
         except _Switched:
             self._call.surface.out("The controllers are off again.\n")
+
+    def _wait_for_start(self) -> None:
+        """Wait for as long as the learner reads. If they leave, the controllers come on."""
+        self._announce("ready")
+        self._call.surface.out("Press Start the day in the objects view.\n")
+        self._wait(lambda: self._phase == "again", math.inf)
 
     def _play(self, rounds: Sequence[int | None]) -> None:
         """Run one day from a healthy ReplicaSet, and print the result."""

@@ -57,7 +57,7 @@ TABLE = Tree(
             "Scale a ReplicaSet and delete its Pods for a while, and again once both are on",
             "manual_control:churn",
             operands=(0, 1),
-            flags=_NAMESPACE,
+            flags=f"{_NAMESPACE}\n--wait | Begin when you press Start the day in the objects view",
         ),
         Command("on", "", "Switch both on", "manual_control:on", operands=(0, 0)),
     ),

@@ -17,6 +17,7 @@ from labkit.views.objects.state import CHURN, Moment
 ROUNDS, ROUND_POINTS, ROUND_S = 5, 20, 12
 PATIENCE_S = 300.0
 """How long after a learner's day `churn` waits for another, or for the controllers."""
+START = "Start the day"
 _ANNOUNCEMENT_S = 2.0
 """The age at which a countdown is out of date, because the command was killed."""
 
@@ -66,7 +67,7 @@ class Scoreboard:
     def __init__(self) -> None:
         self.days: list[Day] = []
         self.phase = ""
-        """One of preparing, countdown, clock, over and again, or "" if `churn` does not run."""
+        """One of ready, preparing, countdown, clock, over and again, or "" without `churn`."""
         self.seconds_left = 0
         """Of the countdown, or of the round."""
         self.announced_at = 0.0
@@ -79,6 +80,12 @@ class Scoreboard:
         """The seconds until a day begins, or 0 if none is about to."""
         is_current = self._now - self.announced_at < _ANNOUNCEMENT_S
         return self.seconds_left if self.phase == "countdown" and is_current else 0
+
+    def start_label(self, now: float) -> str:
+        """Return the label of the button for which `churn` waits, or "" if it does not."""
+        if self.phase == "over" and now < self.announced_at + PATIENCE_S:
+            return "Play again"
+        return START if self.phase == "ready" else ""
 
     @property
     def running_day(self) -> Day | None:
@@ -98,7 +105,8 @@ class Scoreboard:
         if day and day.rounds[-1].took_s is None and _is_healthy(moment):
             took_s = moment.at - day.rounds[-1].start
             day.rounds[-1].took_s = took_s if took_s <= ROUND_S else None
-        if not day and (moment.is_command or (moment.verdict and not self.phase)):
+        has_moved_on = moment.is_command or (moment.verdict and not self.phase)
+        if has_moved_on and not day and self.phase != "ready":
             self.is_shown = False
 
     def _read_announcement(self, moment: Moment) -> None:

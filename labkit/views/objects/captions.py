@@ -55,10 +55,11 @@ def _busy_day(now: JsonDict, before: JsonDict | None) -> str:
         return "" if previous == "over" else "The busy day was called off."
     phase, _, seconds = announcement.partition(" ")
     return {
+        "ready": "The busy day begins when you press Start the day.",
         "preparing": "A busy day begins when every Pod is ready. The referee sees to that.",
         "countdown": f"Every Pod is ready. The day begins in {seconds}…",
         "over": "The day is over.",
-        "again": "You asked for another day.",
+        "again": "You asked for a day.",
     }.get(phase, "")
 
 

@@ -13,18 +13,18 @@ from labkit.views.objects.score_cards import AGAIN
 from labkit.views.objects.state import Moment
 
 
-def moves(now: Moment, namespace: str, *, can_play_again: bool) -> list[JsonDict]:
+def moves(now: Moment, namespace: str, *, start_label: str) -> list[JsonDict]:
     """Return what can be done now. Wrong moves are offered too: the judge explains them."""
     scope = [] if namespace == "default" else ["-n", namespace]
     offered: list[JsonDict] = []
     for obj in now.objects.values():
         if kind_of(obj) == "ReplicaSet" and now.is_manual:
             offered.append(_creation(now, obj, scope))
-            if can_play_again and obj["facts"].get("busy_day"):
+            if start_label and obj["facts"].get("busy_day"):
                 request = [f"rs/{name_of(obj)}", f"{BUSY_DAY}=again", "--overwrite", *scope]
                 # The referee, which waits for this, restores whatever it changes.
                 offered.append(
-                    action("Play again", ["kubectl", "annotate", *request], control=AGAIN)
+                    action(start_label, ["kubectl", "annotate", *request], control=AGAIN)
                 )
         elif kind_of(obj) == "Pod" and not obj["is_ending"]:
             offered += _moves_on_pod(now, obj, scope)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.types import JsonDict
 from labkit.views.common.frames import describe, still
-from labkit.views.objects.busy_day import PATIENCE_S, Scoreboard
+from labkit.views.objects.busy_day import Scoreboard
 from labkit.views.objects.drawing import Layout
 from labkit.views.objects.moves import moves
 from labkit.views.objects.records import kind_of, name_of
@@ -73,8 +73,7 @@ def objects_state(past: Mapping[str, Any], width: int = _WIDTH_MAX, height: int 
         scoreboard.advance(moment)
         if number >= -_FRAMES_MAX:
             frames.append(layout.frame(moment, scoreboard))
-    is_waiting = scoreboard.phase == "over" and time.time() < scoreboard.announced_at + PATIENCE_S
-    actions = moves(history[-1], namespace, can_play_again=is_waiting)
+    actions = moves(history[-1], namespace, start_label=scoreboard.start_label(time.time()))
     count = f"{len(frames)} changes"
     if len(frames) < len(everything):
         count = f"the last {len(frames)} of {len(everything)} changes"

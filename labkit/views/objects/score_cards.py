@@ -5,7 +5,7 @@ from __future__ import annotations
 from labkit.views.common import diagram
 from labkit.views.common.buttons import text_button
 from labkit.views.common.svg import Shapes
-from labkit.views.objects.busy_day import ROUND_S, ROUNDS, Day, Round, Scoreboard
+from labkit.views.objects.busy_day import ROUND_S, ROUNDS, START, Day, Round, Scoreboard
 
 SCORES_H = 78
 AGAIN = "play again"
@@ -18,7 +18,7 @@ def scores_card(scoreboard: Scoreboard, width: float, *, is_manual: bool) -> Sha
     own, theirs = _compared_days(scoreboard, is_manual=is_manual)
     shapes.rect(0, 0, width, SCORES_H, fill="var(--panel)", radius=10)
     shapes.text(10, 17, "Busy day", classes="s")
-    text_button(shapes, 4, 13, AGAIN, "Play again")
+    text_button(shapes, 4, 13, AGAIN, START if scoreboard.phase == "ready" else "Play again")
     shapes.text(width - 10, 17, "Score", classes="s", anchor="end")
     rounds = max((day.rounds for day in (own, theirs) if day), key=len, default=[])
     for number in range(ROUNDS):

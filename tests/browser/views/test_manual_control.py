@@ -121,6 +121,8 @@ def test_the_learner_makes_each_move_in_the_view(browser):
         learner.expect("1 ready", "Pods never move")
 
         learner.run("control churn")
+        learner.expect("begins when you press")
+        learner.act("Start the day")
         learner.expect("Your day begins in")
         learner.expect("wants 3, counts 3, 3 ready")
         assert learner.play_a_day() > 0

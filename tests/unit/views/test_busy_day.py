@@ -120,3 +120,17 @@ def test_the_countdown_of_a_killed_command_leaves_the_board():
         shown.append(scoreboard.countdown)
     assert shown == [2, 2, 0]
     assert scoreboard.days == []
+
+
+def test_a_day_that_waits_keeps_its_button_for_as_long_as_the_learner_reads():
+    shop, scoreboard = Shop(), Scoreboard()
+    shop.phase = "ready"
+    shop.record(1)
+    for moment in shop.history:
+        scoreboard.advance(moment)
+    assert scoreboard.is_shown
+    assert scoreboard.start_label(now=3600) == "Start the day"
+    shop.phase = "countdown 3"
+    shop.record(3600)
+    scoreboard.advance(shop.history[-1])
+    assert scoreboard.start_label(now=3601) == ""
