@@ -102,7 +102,10 @@ def tunnel_change(before: Sequence[JsonDict], after: Sequence[JsonDict]) -> Json
     """
     keys, sentences = [], []
     for old, new in zip(before, after, strict=True):
-        if settings_of(old) != settings_of(new):
+        if old["device"] and not new["device"]:  # that also happens when the lab stops
+            keys.append(f"{new['node']}:vtep")
+            sentences.append(f"{old['device']} is gone, so {new['node']} has no VTEP.")
+        elif settings_of(old) != settings_of(new):
             keys.append(f"{new['node']}:vtep")
             sentences.append(f"A command on {new['node']} has {_difference(old, new)}.")
         for name in set(new["containers"].values()) - set(old["containers"].values()):
@@ -113,8 +116,6 @@ def tunnel_change(before: Sequence[JsonDict], after: Sequence[JsonDict]) -> Json
 
 def _difference(old: JsonDict, new: JsonDict) -> str:
     device, bridge = new["device"], new["bridge"]
-    if not device:
-        return f"deleted {old['device']}, so that node has no VTEP"
     if not old["device"]:
         return f"created {device}, with VNI {new['vni']}"
     if old["is_up"] != new["is_up"]:
