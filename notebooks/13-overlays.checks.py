@@ -158,7 +158,7 @@ def _(world: Attempt) -> str | None:
     return "on worker-1, whose VTEP notices the failure"
 
 
-chapter.step("mended tunnel", waits=[FOR_ARP_TO_GIVE_UP])
+chapter.step("mended tunnel", waits=[FOR_ARP_TO_GIVE_UP], invites_experiments=True)
 
 
 step = chapter.step(

@@ -156,6 +156,8 @@ class Step:
     is_diagnosis: bool = False
     """Whether it stands in a section in which the learner is to find a cause."""
     premises: tuple[Premise, ...] = ()
+    invites_experiments: bool = False
+    """Whether the text below it asks the learner to break something of their choice in a view."""
     task: str = ""
     """What the checks file and messages call a task, such as `Task 15.2`."""
     caption: str = ""

@@ -45,6 +45,7 @@ class StepChecks:
     checks: list[Check] = field(default_factory=list)
     read_outcome: _Outcome | None = None
     premises: Sequence[Premise] = ()
+    invites_experiments: bool = False
 
     def check(
         self,
@@ -127,6 +128,7 @@ class Chapter:
         right: Sequence[str] = (),
         failing: Sequence[str] = (),
         premises: Sequence[Premise] = (),
+        invites_experiments: bool = False,
     ) -> StepChecks:
         """Describe the cell with this ID, this `#| name:`, or for `#| task: 07.1`, "Task 07.1".
 
@@ -134,6 +136,7 @@ class Chapter:
         explanations. The commands in `undo` restore what an attempt changed or removed, before the
         cell runs again. For tests, `right` lists answers besides the notebook's own, and `failing`
         those with which the cell itself fails. The cell is held back unless its `premises` hold.
+        If the text below it `invites_experiments` in a view, no card interrupts those.
         """
         if cell_id in self.steps:
             raise InvalidParameter(f"the cell {cell_id} is described twice")
@@ -145,6 +148,7 @@ class Chapter:
             [WrongAnswer(_unindented(typed)) for typed in failing],
             list(undo),
             premises=premises,
+            invites_experiments=invites_experiments,
         )
         return self.steps[cell_id]
 
@@ -238,4 +242,5 @@ def _with_checks(step: Step, checks: StepChecks) -> Step:
         waits=tuple(checks.waits),
         read_outcome=checks.read_outcome,
         premises=tuple(checks.premises),
+        invites_experiments=checks.invites_experiments,
     )

@@ -47,6 +47,11 @@ _NEEDS_OUTPUT = Obstacle(
 _PREPARED = Obstacle("labkit did this step itself, to prepare a later one")
 
 
+def _accepted(step: Step) -> dict[str, object]:
+    """Return the metadata of a card with which JupyterLab replaces a failure in the step's cell."""
+    return {"labkit": {"accepted": step.id}}
+
+
 class _Judgement(NamedTuple):
     """The results of a gap's requirements, and the view of the lab that they last read."""
 
@@ -127,12 +132,12 @@ class Checker:
             return
         previous = self.lesson.steps[index - 1]
         if previous.id in self._journal.wrong:
-            self._accept_if_solved(previous)
+            self.accept_if_solved(previous)
         for skipped in self.verdicts.detours.skipped(step):
             if skipped.id in self._journal.passed_over:
                 continue
             if skipped.gap is not None:
-                self._accept_if_solved(skipped)
+                self.accept_if_solved(skipped)
             elif self.verdicts.terminal.has_run(skipped.source, self.shell.user_ns):
                 self.state.advance(skipped)
             if not self._is_solved(skipped):
@@ -150,7 +155,7 @@ class Checker:
             was_wrong = step.id in self._journal.wrong
             is_reached = is_previous_solved and (step.keep or step.task)
             if is_open and (was_wrong or is_reached):
-                self._accept_if_solved(step)
+                self.accept_if_solved(step)
             is_previous_solved = self._is_solved(step)
 
     def _is_solved(self, step: Step) -> bool:
@@ -200,12 +205,14 @@ class Checker:
         checklist = judge_gap(gap, self.verdicts.attempt(step, source, recording), wait=False)
         return checklist if checklist.outcome == "met" else None
 
-    def _accept_if_solved(self, step: Step) -> None:
-        """Accept a step that was solved outside its cell. Otherwise show nothing."""
+    def accept_if_solved(self, step: Step) -> bool:
+        """Accept a step that was solved outside its cell, or else show nothing and return False."""
         if step.gap is None or not step.gap.checks or self._unapplied_files(step):
-            return
-        if self._judge_state(step, step.gap, wait=False).is_met:
-            show(Card("met", f"You solved {step.title} outside its cell."))
+            return False
+        is_met = self._judge_state(step, step.gap, wait=False).is_met
+        if is_met:
+            show(Card("met", f"You solved {step.title} outside its cell."), _accepted(step))
+        return is_met
 
     def _was_prepared(self, step: Step) -> bool:
         """Return whether labkit ran a step to prepare a later one, and the learner never did."""
@@ -245,7 +252,7 @@ class Checker:
             show(card, {"labkit": {"solved": step.id}})  # the panel moves it to that cell
             self.verdicts.show_explanation(step)
         else:
-            show(replace(card, remarks=[*card.remarks, *self._open_tasks()]))
+            show(replace(card, remarks=[*card.remarks, *self._open_tasks()]), _accepted(step))
 
     def _show_failure(self, step: Step, gap: Gap, judgement: _Judgement) -> None:
         """Show why a step is not solved. Causes that are not the learner's fault come first."""

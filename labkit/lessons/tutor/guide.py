@@ -144,6 +144,8 @@ class Guide(Stage):
         step, detours = self.state.journal.next_step(self.lesson), self.verdicts.detours
         if not (self.tells and step and detours.experiments) or self.view_steps.is_in_mid_step:
             return None
+        if self.lesson.steps[self.lesson.steps.index(step) - 1].invites_experiments:
+            return None
         need = detours.unmet_need(step)
         return detours.card(step, need) if need else None
 
@@ -246,10 +248,17 @@ class Guide(Stage):
             run.instead = lambda: self.verdicts.run_outcome(step, run.source.partition("\n")[2])
         elif self._is_unfilled(step, run.source) and self.state.is_solved_already(step):
             run.instead = lambda: self.verdicts.show_solved_already(step)
+        elif self._accepts_file(step, run.source):
+            run.instead = lambda: self.verdicts.show_explanation(step)
         elif report := self.verdicts.judge_trial(step, run.source):
             run.instead = lambda: self.verdicts.accept_trial(step, run.source, report)
         elif not self._is_unfilled(step, run.source):
             self._start_step(run, step)
+
+    def _accepts_file(self, step: Step, source: str) -> bool:
+        """Judge the file of a task whose cell is blank, and return whether that solves it."""
+        is_in_editor = self._is_unfilled(step, source) and bool(answer_from_file(step))
+        return is_in_editor and self.checker.accept_if_solved(step)
 
     def _start_step(self, run: StepRun, step: Step) -> None:
         """Begin to record a step's cell, or hold it back if the lab is not ready for it."""
