@@ -12,7 +12,7 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.files.text_files import read_text
 from labkit.lessons.outline.index import ChapterInfo, exercise_minutes, exercise_title, lesson_of
 from labkit.lessons.outline.lesson import Lesson
-from labkit.lessons.outline.navigation import LAST_PAGE, Navigation
+from labkit.lessons.outline.navigation import LAST_PAGE, Navigation, part_address
 from labkit.lessons.outline.project import MilestoneStep
 from labkit.lessons.progress.review import cards, topic_results
 from labkit.lessons.progress.store import (
@@ -238,7 +238,7 @@ def _continue_lines(navigation: Navigation, contents: list[ContentsLine]) -> lis
     for title, entry in upcoming.items():
         if entry:
             part = escape_markdown(f"{entry.title} ({title})" if title else entry.title)
-            lines += [f"**{verb} here:** {_link(entry.chapter)}, {part}.", ""]
+            lines += [f"**{verb} here:** {_link(entry.chapter, entry.part)}, {part}.", ""]
     if not lines and navigation.ends_with_choice:
         return ["You have finished your route. **Choose what comes next:**", ""]
     if not lines and navigation.route.is_excerpt:
@@ -366,7 +366,7 @@ def _practice_section(course: Path) -> list[str]:
         (
             "In the course panel, **New drill** breaks an application for you to repair, and "
             "**Review** repeats what you got wrong. In a terminal, these are `labkit drill` and "
-            "`labkit review`, and `labkit exam start` begins a timed practice exam."
+            "`labkit review`. **Practice exam**, or `labkit exam start`, begins a timed exam."
         ),
     ]
     if by_topic := topic_results(cards(course)):
@@ -397,8 +397,8 @@ def _file_link(path: Path, root: Path) -> str:
     return f"[{escape_markdown(path.name)}]({quote(path.relative_to(root).as_posix())})"
 
 
-def _link(chapter: ChapterInfo) -> str:
-    return f"[{chapter.title}](notebooks/{chapter.notebook.name})"
+def _link(chapter: ChapterInfo, part: int = 0) -> str:
+    return f"[{chapter.title}](notebooks/{part_address(chapter, part)})"
 
 
 def _row(parts: list[ContentsLine], section: Section, milestones: list[MilestoneStep]) -> str:

@@ -28,6 +28,12 @@ def part_link(part: Part) -> str:
     return f"[{escape_markdown(part.title)}](#cell-id={part.id})"
 
 
+def part_address(chapter: ChapterInfo, part: int) -> str:
+    """Return the name of a chapter's file, with a fragment for any part after the first."""
+    fragment = f"#cell-id={lesson_of(chapter).parts[part - 1].id}" if part > 1 else ""
+    return chapter.notebook.name + fragment
+
+
 def _part_names(parts: Iterable[Part]) -> str:
     return " and ".join(f"part {part.number}" for part in parts)
 
@@ -133,10 +139,10 @@ class Navigation:
         cells = [cell for cell in document["cells"] if is_on_route(cell, self.route.name)]
         return {**document, "cells": cells}
 
-    def link(self, number: str) -> str:
-        """Return a Markdown link to a chapter."""
+    def link(self, number: str, part: int = 0) -> str:
+        """Return a Markdown link to a chapter, or to one of its parts."""
         chapter = self.chapters[number]
-        return f"[{chapter.title}]({chapter.notebook.name})"
+        return f"[{chapter.title}]({part_address(chapter, part)})"
 
     def add_to(self, number: str, document: Mapping[str, Any]) -> dict[str, Any]:
         """Return a chapter with its prerequisites, and with "Next" above its cleanup."""
@@ -232,8 +238,10 @@ class Navigation:
         order = route.chapters if number in route.chapters else tuple(self.chapters)
         for later in order[order.index(number) + 1 :]:
             if later in route.chapters and later in self.chapters:
-                part = f"part {route.parts[later][0]} of chapter " if route.skips(later, 1) else ""
-                return f"Continue with {part}{self.link(later)}"
+                if route.skips(later, 1):
+                    part = route.parts[later][0]
+                    return f"Continue with part {part} of chapter {self.link(later, part)}"
+                return f"Continue with {self.link(later)}"
         if self._way_on:  # the course panel changes the route for this fragment
             target = f"../start.md#route={quote(self._way_on.name)}"
             return f"Continue with the route [{escape_markdown(self._way_on.title)}]({target})"

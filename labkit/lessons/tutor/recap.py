@@ -5,14 +5,14 @@ It has only what their progress records, so a step that they skipped is missing.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from html import escape
 from pathlib import Path
 from typing import NamedTuple
 
 from labkit.lessons.outline.index import lesson_of
 from labkit.lessons.outline.lesson import Lesson, Step
-from labkit.lessons.outline.navigation import Navigation
+from labkit.lessons.outline.navigation import Navigation, part_address
 from labkit.lessons.outline.question import question_before
 from labkit.lessons.progress.store import counted_predictions, finished, steps_done
 from labkit.lessons.tutor.banner import Note
@@ -52,6 +52,8 @@ class _Record:
 
     def __init__(self, navigation: Navigation) -> None:
         self.parts_finished: list[bool] = []
+        self.open_parts: dict[str, str] = {}
+        """The address of each part that is not finished, by its name."""
         self.steps: set[str] = set()
         self.predictions: list[_Answer] = []
         self.causes: list[_Answer] = []
@@ -59,7 +61,11 @@ class _Record:
         for number in navigation.numbers:
             lesson, done = lesson_of(navigation.chapters[number]), steps_done(number)
             parts = navigation.required_parts(lesson)
-            self.parts_finished += [finished(lesson, part, done) for part in parts]
+            for part in parts:
+                self.parts_finished.append(finished(lesson, part, done))
+                if not self.parts_finished[-1]:
+                    name = f"part {part.number} of chapter {number}, {part.title}"
+                    self.open_parts[name] = part_address(navigation.chapters[number], part.number)
             for step in lesson.steps:
                 if step.id in done and any(part.number == step.part for part in parts):
                     self._add(lesson, step)
@@ -102,12 +108,18 @@ def recap(navigation: Navigation) -> Note:
     surprises = [answer for answer in record.predictions if not answer.is_right]
 
     lines = [title, ", ".join(f"{count} {name}" for count, name in figures)]
+    lines += [f"Still open: {name}." for name in record.open_parts]
     for verb, texts in zip(("built", "broke"), zip(*deeds, strict=True), strict=False):
         lines += [f"You {verb} {text}." for text in texts if text]
     html = f'<div class="lk-title lk-spoken">{escape(title)}</div><div class="lk-figures">'
     html += "".join(f"<div><b>{count}</b> {name}</div>" for count, name in figures)
-    html += f"</div>{_table(deeds)}{_surprises(surprises)}"
+    html += f"</div>{_open_parts(record.open_parts)}{_table(deeds)}{_surprises(surprises)}"
     return Note("\n".join(lines), f"<style>{_CSS}</style>{verdict_card(html, 'met', 'lk-recap')}")
+
+
+def _open_parts(addresses: Mapping[str, str]) -> str:
+    links = [f'<a href="{escape(url)}">{as_code(name)}</a>' for name, url in addresses.items()]
+    return f"<p>Still open: {'; '.join(links)}.</p>" if links else ""
 
 
 def _table(deeds: Sequence[Sequence[str]]) -> str:

@@ -4,8 +4,10 @@ import pytest
 
 from labkit.lessons.outline.lesson import learners_form
 from labkit.lessons.outline.navigation import Navigation
+from labkit.lessons.progress.review import DAY_S, due_cards
 from labkit.lessons.progress.store import (
     complete_step,
+    record_part,
     settle_prediction,
     store_judged_choice,
     store_prediction,
@@ -45,11 +47,37 @@ def test_a_learner_who_took_every_step_sees_every_deed(workshop):
 
 def test_only_what_was_recorded_is_shown(workshop):
     take("01", "chroot escape")
-    assert recap(workshop).text.splitlines() == [
+    lines = recap(workshop).text.splitlines()
+    assert [line for line in lines if not line.startswith("Still open")] == [
         "✓ Workshop: last part finished",
         "0 of 11 parts finished",
         "You broke out of a `chroot`.",
     ]
+
+
+def test_a_missing_part_is_named_and_linked_like_the_signpost_that_leads_to_it(workshop):
+    for number in set(workshop.numbers) - {"11"}:
+        for part in load_lesson(number).parts:
+            record_part(number, part.id)
+    card, part = recap(workshop), load_lesson("11").parts[3]
+    address = f"11-consensus.ipynb#cell-id={part.id}"
+    assert card.text.count("Still open") == 1
+    assert f"Still open: part 4 of chapter 11, {part.title}." in card.text
+    assert f'href="{address}"' in card._repr_html_()
+    assert workshop.next_steps(workshop.chapters["04"])[-1].endswith(f"({address})")
+
+
+def test_a_wrong_answer_is_due_a_day_later_even_if_it_is_changed_after_the_result(
+    workshop, monkeypatch
+):
+    lesson, step = take("04", "delete copy")
+    wrong_cause = next(choice for choice in step.why.choices if choice != step.why.expected)
+    for now in (1000, 5000):
+        monkeypatch.setattr("time.time", lambda now=now: now)
+        store_prediction(lesson.question_key(step), "40 MB")
+        settle_prediction(lesson.question_key(step))
+        store_judged_choice(lesson.why_key(step.why), wrong_cause)
+    assert [len(due_cards(1000 + DAY_S + late_s)) for late_s in (-1, 0)] == [0, 2]
 
 
 def test_the_first_answers_count_and_a_wrong_prediction_is_quoted(workshop):
