@@ -9,6 +9,7 @@ from pathlib import Path
 
 from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
+from labkit.jupyter.server.exam_outline import exam_outline
 from labkit.lessons.copy.start_page import ContentsLine, entries, upcoming_milestone
 from labkit.lessons.outline.index import exercise_title, lesson_of
 from labkit.lessons.outline.navigation import LAST_PAGE, Navigation
@@ -41,7 +42,7 @@ from labkit.records.course.exercise_mark import is_exercise_notebook
 from labkit.records.course.exercise_source import exercise_file
 from labkit.records.course.schedule import course_time, week_dates
 
-_PROTOCOL = 2  # as in course.js
+_PROTOCOL = 3  # as in course.js
 _DUE_INTERVAL_S = 600
 _PAGES = {
     "Start page": "start.md",
@@ -97,6 +98,7 @@ def outline(folder: Path) -> JsonDict:
         ],
         "project": _project(navigation, contents) if (folder / PROJECT).is_file() else None,
         "practice": _practice(course),
+        "exam": exam_outline(),
     }
 
 

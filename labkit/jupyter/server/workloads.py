@@ -24,7 +24,7 @@ from labkit.client.targets.selection import DEFAULT_NODE
 from labkit.lessons.cells.upgrade import is_begun_in_personal_lab
 from labkit.lessons.outline.lesson import chapter_number
 from labkit.practice.drills.current import drill_notebooks
-from labkit.records.course.course_panel import TOUR_LAB
+from labkit.records.course.course_panel import EXAM_NOTEBOOK, TOUR_LAB
 from labkit.records.course.exercise_mark import is_exercise_notebook
 from labkit.records.course.notebook_file import read_document
 from labkit.records.labs.labs import PRACTICE, LessonLab, all_labs, is_enabled
@@ -51,11 +51,6 @@ class WorkloadRow:
         """Add the command for `log`, `shell`, `view` or `explain`."""
         if line := _line(program, *args):
             self.commands[action] = line
-
-    def offer_diagnosis(self, *args: str) -> None:
-        """Add the command that explains an object that is not healthy."""
-        if self.health != "good":
-            self.offer("explain", "%explain", *args)
 
     def offer_page(self, port: int, target: list[str], connection: list[str]) -> None:
         """Add a port's page, and the connection to diagnose if it does not answer."""
@@ -90,7 +85,7 @@ def find_lab(server: LabPaths, folder: Path, notebook: Path) -> tuple[str, LabPa
     # Before its first cell and after `%lab separate off`, the tour uses the learner's lab.
     if notebook == folder / "tour.ipynb" and separate.lab_socket.exists():
         return TOUR_LAB, separate
-    is_drill = notebook.parent == folder and notebook.name in drill_notebooks()
+    is_drill = notebook.parent == folder and notebook.name in (*drill_notebooks(), EXAM_NOTEBOOK)
     if not is_enabled() or notebook.suffix != ".ipynb":
         return own
     # A deleted course copy leaves labs with the same directories.
@@ -150,7 +145,7 @@ def _container_row(details: JsonDict, node: str, docker: str) -> WorkloadRow:
     row = WorkloadRow(name, *_container_state(details["State"]), config["Image"].partition("@")[0])
     is_running = details["State"]["Status"] == "running"
     labels = config.get("Labels") or {}
-    row.offer_diagnosis(f"container/{name}")
+    row.offer("explain", "%explain", f"container/{name}")
     row.offer("log", f"{docker} logs {_TAIL}", name)
     if is_running:
         row.offer("shell", f"{docker} exec -it", name, "sh")
@@ -212,7 +207,7 @@ def _swarm_row(service: JsonDict, docker: str) -> WorkloadRow:
     row = WorkloadRow(
         name, f"{running}/{desired}", "good" if running == desired else "waiting", image
     )
-    row.offer_diagnosis(f"service/{name}")
+    row.offer("explain", "%explain", f"service/{name}")
     row.offer("log", f"{docker} service logs {_TAIL}", name)
     row.offer("view", "%lab view cluster")
     for port in service.get("Endpoint", {}).get("Ports") or ():
@@ -252,7 +247,7 @@ def _pod_row(pod: JsonDict) -> WorkloadRow:
     ready, status, health = summarize_pod(pod)
     images = ", ".join(container["image"] for container in containers)
     row = WorkloadRow(name, f"{ready} {status}", health, images)
-    row.offer_diagnosis(f"pod/{name}", *scope)
+    row.offer("explain", "%explain", f"pod/{name}", *scope)
     all_containers = ["--all-containers", "--prefix"] if len(containers) > 1 else []
     row.offer("log", f"kubectl logs {_TAIL}", name, *scope, *all_containers)
     if not pod["spec"].get("nodeName"):
@@ -276,7 +271,7 @@ def _service_row(service: JsonDict, pods: list[WorkloadRow]) -> WorkloadRow:
     spec = service["spec"]
     row = WorkloadRow(name, spec["type"], "none", spec.get("clusterIP", ""))
     row.offer("view", "%lab view compose", *scope)
-    row.offer_diagnosis(f"svc/{name}", *scope)
+    row.offer("explain", "%explain", f"svc/{name}", *scope)
     running = [pod for pod in pods if pod.health == "good"]
     for port in _tcp_ports(spec):
         address = f"{name}:{port['port']}"

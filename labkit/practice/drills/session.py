@@ -40,7 +40,7 @@ from labkit.views.common.style import as_code, with_style
 
 _T = TypeVar("_T")
 _RESTART_S = 20.0
-_LABEL = re.compile(r"^(Task|Report|Earlier report|Evidence):")
+_LABEL = re.compile(r"^(Task|Report|Earlier report|Evidence|Goal):")
 
 
 def is_known(names: Sequence[object]) -> bool:
@@ -263,10 +263,13 @@ def fill_for_learner(drill: Drill, parent: str, text: str) -> str:
     return drill.fill(text.replace("<directory>", directory))
 
 
-def describe(call: Call, drill: Drill, parent: str, observation: str = "") -> str:
+def describe(
+    call: Call, drill: Drill, parent: str, observation: str = "", *, is_exam: bool = False
+) -> str:
     """Return what the learner is told about a drill: the application, and only the symptoms.
 
-    `observation` is what a visitor got when the drill was built.
+    `observation` is what a visitor got when the drill was built. An exam sets the task's own
+    requirements apart from the application's, which earn only one share of its points together.
     """
     drill, scene = drill.in_lab(call.selection.paths), drill.scene
     lines = [drill.description, ""]
@@ -291,9 +294,16 @@ def describe(call: Call, drill: Drill, parent: str, observation: str = "") -> st
             "It was deployed from the files in <directory>. After you change them:",
             textwrap.indent(as_typed(call, from_outside(scene.redeploy)), "    "),
         ]
-    lines += ["", "When you are done, all of this must hold:"]
-    lines += [f"  - {requirement.title}" for requirement in drill.requirements]
-    lines += [f"  - {disturbance.title}" for disturbance in drill.disturbances]
+    titles = [goal.title for goal in drill.requirements]
+    titles += [disturbance.title for disturbance in drill.disturbances]
+    if is_exam:
+        own = [goal.title for fault in drill.faults for goal in (fault.breaks, *fault.keeps)]
+        lines += ["", "Goal: when you are done, this must hold:", *(f"  - {goal}" for goal in own)]
+        if general := [title for title in titles if title not in own]:
+            lines += ["", f"Do not break the rest of the application: {'; '.join(general)}."]
+    else:
+        lines += ["", "When you are done, all of this must hold:"]
+        lines += [f"  - {title}" for title in titles]
     return fill_for_learner(drill, parent, "\n".join(lines))
 
 

@@ -81,7 +81,7 @@ TABLE = Tree(
             flags="--again | In a supervised exam, give up your work on it and start again\n",
         ),
         Command("submit", "", "Record the state of the open task", "cli:submit", (0, 0)),
-        Command("status", "", "Show the tasks and the remaining time", "cli:status", (0, 0)),
+        Command("status", "", "Show the tasks, and the time or score", "cli:status", (0, 0)),
         Command("finish", "", "Show the score, and explain what was missed", "cli:finish", (0, 0)),
         Command("check", "NUMBER", "After the exam, judge a task again", "cli:check", (1, 1)),
         Command(
@@ -313,9 +313,31 @@ def status(call: Call) -> None:
         if str(number) in state["not_judged"]:
             progress = "not judged"
         progress = "open" if number == state["open"] else progress
+        if state.get("finished") and number in state["attempted"]:
+            progress = f"earned {_share_of(number, state) * weight / count:.1f}%"
         rows.append((str(number), f"{weight / count:.1f}%", title, progress))
     session.show_table(call, ("TASK", "WEIGHT", "DOMAIN", "STATE"), rows)
     say(call, "", f"{_time_left(state).capitalize()}.")
+    if state.get("finished"):
+        say(call, f"Score: {_total_score(tasks, state)}")
+
+
+def _share_of(number: int, state: PracticeState) -> float:
+    """Return the fraction of its points that a task of a finished exam has earned."""
+    if str(number) in state["not_judged"]:
+        return 0.0
+    return 1.0 if number in state["solved"] else state["shares"].get(str(number), 0.0)
+
+
+def _total_score(tasks: dict[int, Drill], state: PracticeState) -> str:
+    total = left_out = 0.0
+    for number, drill in tasks.items():
+        _, weight, count = DOMAINS[_kind_of(drill).domain]
+        total += _share_of(number, state) * weight / count
+        left_out += weight / count if str(number) in state["not_judged"] else 0
+    if left_out:
+        return f"{total:.1f} of the {abs(100 - left_out):.1f} points that could be judged"
+    return f"{total:.0f}%"
 
 
 @in_lab_of(STATE_NAME)
@@ -333,8 +355,9 @@ def task(call: Call) -> None:
                     say(call, f"Task {state['open']} could not be judged: {problem}", "")
         _ensure_built(call, tasks[number], number, state)
         save_state(STATE_NAME, {**state, "open": number})
-    say(call, f"Task {number} of {len(tasks)} ({_time_left(state)})", "")
-    say(call, session.describe(call, tasks[number], "", state["observations"].get(str(number), "")))
+    observation = state["observations"].get(str(number), "")
+    text = session.describe(call, tasks[number], "", observation, is_exam=True)
+    session.show_assignment(call, f"Task {number} of {len(tasks)} ({_time_left(state)})", text)
 
 
 @session.with_build_lock
@@ -366,19 +389,13 @@ def finish(call: Call) -> None:
     if not state.get("finished"):
         _close(call, tasks, state)
     resume_advice(call.client.selection.paths)
-    shares = {
-        number: 1.0 if number in state["solved"] else state["shares"].get(str(number), 0.0)
-        for number in tasks
-    }
+    shares = {number: _share_of(number, state) for number in tasks}
     if set(state["attempted"]) - set(state["solved"]):
         say(call, "Each missed task is solved on a copy; its output has the original's names.", "")
-    left_out = 0.0
     for number, drill in tasks.items():
         _, weight, count = DOMAINS[_kind_of(drill).domain]
         if problem := state["not_judged"].get(str(number)):
             say(call, f"Task {number} ({drill.names[0]}): could not be judged: {problem}")
-            left_out += weight / count
-            shares[number] = 0.0
             continue
         earned = f"{shares[number] * weight / count:.1f} of {weight / count:.1f} points"
         is_missed = number in state["attempted"] and number not in state["solved"]
@@ -395,11 +412,7 @@ def finish(call: Call) -> None:
     ]
     say(call, "")
     session.show_table(call, ("DOMAIN", "SOLVED", "POINTS"), rows)
-    total = sum(value for _, value in points.values())
-    summary = f"{total:.0f}%"
-    if left_out:
-        summary = f"{total:.1f} of the {abs(100 - left_out):.1f} points that could be judged"
-    say(call, "", f"Score: {summary}", "")
+    say(call, "", f"Score: {_total_score(tasks, state)}", "")
     say(
         call,
         f"Your work stays until `{program(call)} exam remove`. `task NUMBER` "
@@ -419,6 +432,7 @@ def _close(call: Call, tasks: dict[int, Drill], state: PracticeState) -> None:
     opened = {n: drill for n, drill in opened.items() if str(n) not in state["not_judged"]}
     solved = [number for number in opened if state["results"][str(number)]]
     state.update({"finished": True, "attempted": list(opened), "solved": solved})
+    state["score"] = _total_score(tasks, state)
     save_state(STATE_NAME, state)
     for number, drill in opened.items():
         session.record_drill(drill, is_right=number in solved)

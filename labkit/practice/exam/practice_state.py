@@ -55,6 +55,8 @@ class PracticeState(TypedDict):
     attempted: NotRequired[list[int]]
     solved: NotRequired[list[int]]
     """The last three are set together, when the exam is finished."""
+    score: NotRequired[str]
+    """The total as `exam finish` shows it, for the course panel, which does not load the drills."""
 
 
 def load_practice_state() -> PracticeState | None:

@@ -176,7 +176,7 @@ def task(call: Call) -> None:
     if kinds := tasks[name].kinds:
         built = recorder.attempt.work_on(name)[0]
         drill = variant(built["seed"], kinds, folder)
-        say(call, session.describe(call, drill, str(folder), built["text"]))
+        say(call, session.describe(call, drill, str(folder), built["text"], is_exam=True))
     else:
         say(call, "Open this notebook, and run its cells from the top:")
         say(call, f"    {folder / name}.ipynb")

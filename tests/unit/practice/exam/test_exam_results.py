@@ -1,5 +1,6 @@
 """What an exam and a drill record: only what was judged, and only in time. No lab runs."""
 
+import re
 from contextlib import nullcontext
 from types import SimpleNamespace
 
@@ -8,6 +9,7 @@ import pytest
 from labkit import cli
 from labkit.base.errors import Unavailable
 from labkit.checks import CannotJudge, Check, evaluate_all
+from labkit.jupyter.server.exam_outline import exam_outline
 from labkit.lessons.progress.review import cards
 from labkit.practice.drills import session
 from labkit.practice.drills.assignment import judge_assignment
@@ -62,6 +64,24 @@ def test_work_counts_only_before_the_deadline(lab, command, elapsed_s, is_late):
     assert ("time is up" in lab.run(f"exam {command}")[1]) == is_late
     lab.now += 3600
     assert ("Score: 0%" in lab.run("exam finish")[1]) == is_late
+
+
+def test_the_status_and_the_panel_have_the_score_after_the_finish(lab):
+    assert "Score" not in lab.run("exam status")[1]
+    attempt = exam_outline()["attempt"]
+    assert (attempt["open"], attempt["is_finished"], len(attempt["tasks"])) == (1, False, 16)
+    score = re.search(r"Score: ([1-9]\d*%)", lab.run("exam finish")[1])
+    assert lab.run("exam status")[1].endswith(score[0])
+    assert lab.run("exam status")[1].count("earned") == 1
+    assert exam_outline()["attempt"]["score"] == score[1]
+
+
+def test_a_task_lists_its_goal_apart_from_the_general_requirements(lab):
+    drill = exam.choose_tasks(5)[0]
+    own, _, general = lab.run("exam task 1")[1].partition("Goal:")[2].partition("Do not break")
+    assert drill.fill(drill.faults[0].breaks.title) in own
+    assert own.count(" - ") == 1 + len(drill.faults[0].keeps)
+    assert all(drill.fill(goal.title) in own + general for goal in drill.requirements)
 
 
 def test_a_task_that_cannot_be_judged_is_left_out_of_the_score(lab):
