@@ -2,13 +2,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { Course } from "../../../labkit/jupyter/labextension/modules/course.js";
+import { examStatus, msUntilNextMinute, nextTask } from "../../../labkit/jupyter/labextension/modules/exam.js";
 import {
   BUTTONS,
   isAvailable,
   correctionNotice,
   isFinished,
   isPracticeOfUse,
-  lessonToContinue,
+  lessonLeftOpen,
   markOf,
   sectionsOnRoute,
   titleWithin,
@@ -82,17 +83,28 @@ test("Continue skips the playground and removed lessons, also after a reload", a
   assert.equal(course.lastVisited.path, CHAPTER);
 });
 
-test("at the end of the workshop, only a part that was left open can be continued", () => {
-  const continues = (further, ends_with_choice = true) => {
+test("the last lesson is offered beside Continue only if it was left open, and is not where that leads", () => {
+  const isOffered = (further, milestones = []) => {
     const lastVisited = { parts: [{ is_done: true, progress: 1 }, further] };
-    return Boolean(
-      lessonToContinue({ outline: { ends_with_choice }, lastVisited, chapters: [lastVisited], milestones: [] }),
-    );
+    return Boolean(lessonLeftOpen({ outline: {}, lastVisited, milestones }));
   };
-  assert.equal(continues({ is_skipped: true, progress: 0 }), false);
-  assert.equal(continues({ is_skipped: true, progress: 0.5 }), true);
-  assert.equal(continues({ is_next: true, progress: 0 }), true);
-  assert.equal(continues({ is_skipped: true, progress: 0 }, false), true);
+  assert.equal(isOffered({ is_skipped: true, progress: 0 }), false);
+  assert.equal(isOffered({ is_skipped: true, progress: 0.5 }), true);
+  assert.equal(isOffered({ progress: 0 }), true);
+  assert.equal(isOffered({ is_next: true, progress: 0.5 }), false);
+  assert.equal(isOffered({ is_next: true, progress: 0.5 }, [{ is_next: true }]), true);
+  assert.equal(lessonLeftOpen({ outline: {}, lastVisited: undefined, milestones: [] }), undefined);
+});
+
+test("the exam's clock counts from the server's time, and gives way to the score", (t) => {
+  t.mock.timers.enable({ apis: ["Date"] });
+  const exam = { attempt: { tasks: [{}, {}], open: 2, seconds_left: 90, is_finished: false, score: "" } };
+  assert.deepEqual([examStatus(exam), msUntilNextMinute(exam)], ["2 min left", 30_001]);
+  t.mock.timers.tick(30_001);
+  assert.equal(examStatus(exam), "1 min left");
+  t.mock.timers.tick(60_000);
+  assert.deepEqual([examStatus(exam), msUntilNextMinute(exam), nextTask(exam)], ["Time is up", 0, 1]);
+  assert.equal(examStatus({ attempt: { is_finished: true, score: "62%" } }), "Score: 62%");
 });
 
 test("each kind of lesson has its buttons", () => {

@@ -8,16 +8,20 @@
 import { announce, plainText, spokenResults } from "./announcer.js";
 import { EXPERIMENT, isHeld, returnToStep, showDetour, wayBackIn } from "./detours.js";
 import { element, isVerdict } from "./elements.js";
+import { EXAM_RULES, isExamRunning, nextTask } from "./exam.js";
 import { keyboardOf } from "./keyboard.js";
 import { afterLayout } from "./layout.js";
 import {
   cellOnScreen,
   cellsInSight,
+  endLanding,
   fileInSight,
   goToCell,
   indexOfCell,
   indexOfHeading,
   keepPlace,
+  landOn,
+  landOnPart,
   levelInSight,
   MARKS_ARRIVED,
   milestoneHeadings,
@@ -40,10 +44,16 @@ const NOT_RUN = "The selected cell has not run since you edited it. Check judges
 const BUSY_GRACE_MS = 500;
 const LEVEL_DELAY_MS = 100;
 const MAX_ABORTS = 3;
-const DRILLS = `# Drills
+const INTRODUCTIONS = {
+  drill: `# Drills
 
 Examine and repair the application with \`docker\` or \`kubectl\`, in the terminal or in the cells below it. \
-Then press **Check**.`;
+Then press **Check**.`,
+  exam: `# Practice exam
+
+Solve each task in the terminal. **Next task** records your work, and opens another task. You can return to any task. \
+**Finish** shows your score, and a solution of each task that you missed.`,
+};
 const AGAIN = {
   chapter:
     "The part that you last ran or checked starts again. Its lab and files go to the trash, and your cells stay.",
@@ -62,6 +72,18 @@ const execute = (kernel, code, metadata = {}) =>
 const sourceOf = (cell) => cell.model.sharedModel.source;
 const isRightAnswer = (output) => isVerdict(output, "met");
 const codeCell = (source) => ({ cell_type: "code", source, metadata: { trusted: true } });
+
+// A step that labkit has accepted since must not go on showing that it failed, or was not run.
+function replaceFailures(panel, outputs) {
+  const isFailure = (output) => output.output_type === "error" || isVerdict(output, "unmet");
+  for (const output of outputs.filter(({ metadata }) => metadata?.labkit?.accepted)) {
+    const model = panel.content.widgets[indexOfCell(panel, output.metadata.labkit.accepted)]?.model;
+    if (!model?.outputs?.toJSON().some(isFailure)) continue;
+    model.outputs.clear();
+    model.trusted = true;
+    model.outputs.add(output);
+  }
+}
 
 function inSight(panel) {
   const visible = cellsInSight(panel).map(({ model }) => model.id);
@@ -92,7 +114,8 @@ export class Actions {
   adopt(panel) {
     if (this.#notebooks.has(panel)) return this.#notebooks.get(panel);
     const { kind } = this.course.requireLesson(panel.context.path);
-    const state = { edited: new WeakSet(), release: keepPlace(panel, this.course), sight: new ResultInSight(panel) };
+    const state = { edited: new WeakSet(), sight: new ResultInSight(panel) };
+    keepPlace(panel, this.course);
     this.#notebooks.set(panel, state);
     // A style shows this in the tab, because a new label would rename the file.
     panel.title.dataset = { ...panel.title.dataset, lesson: kind };
@@ -138,7 +161,7 @@ export class Actions {
     if (kind === "route") return this.act("goOnWithRoute", name)(event);
     const part = this.course.lessonAt(panel.context.path)?.parts?.find(({ cell }) => cell === name);
     const index = part ? indexOfHeading(panel, part) : indexOfCell(panel, name);
-    goToCell(panel, index, part ? "start" : "center").then(() => panel.content.activate());
+    landOn(panel, index, part ? "start" : "center").then(() => panel.content.activate());
   }
 
   // The panel's buttons depend on the level on screen.
@@ -171,19 +194,19 @@ export class Actions {
   }
 
   // The playground is the drill's notebook only while it has a drill.
-  #isDrill(panel) {
-    return this.course.lessonAt(panel.context.path)?.kind === "drill";
+  #usesPracticeLab(panel) {
+    return ["drill", "exam"].includes(this.course.lessonAt(panel.context.path)?.kind ?? "");
   }
 
   beforeCell(panel, cell) {
     const state = this.#notebooks.get(panel);
     if (!state) return;
-    state.release();
+    endLanding(panel);
     state.sight.beforeCell(cell);
     state.isExploring = false;
     state.edited.delete(cell);
     state.lastRun = cell;
-    if (this.#isDrill(panel) && panel.sessionContext.session?.kernel) this.#prepare(panel);
+    if (this.#usesPracticeLab(panel) && panel.sessionContext.session?.kernel) this.#prepare(panel);
     const result = this.#results.get(panel);
     if (OUTDATED_BY_A_CELL.includes(result?.title.textContent) && !result.request) result.pane.hide();
     if (this.course.lessonAt(panel.context.path)?.parts?.some((part) => part.cell === cell.model.id))
@@ -207,6 +230,7 @@ export class Actions {
     if (cell.model.type === "code") this.#reopenView(panel);
     if (isHeld(cell)) panel.content.activeCellIndex = panel.content.widgets.indexOf(cell); // it is still the next one
     if (cell.model.outputs?.toJSON().some(isRightAnswer)) this.#hideHint(panel);
+    replaceFailures(panel, cell.model.outputs?.toJSON() ?? []);
     clearTimeout(state.saveTimer);
     // Progress is recorded at once. With JupyterLab's two minutes between saves, a solved task could be blank next day.
     state.saveTimer = setTimeout(() => this.workspace.autosave(panel), SAVE_DELAY_MS);
@@ -226,7 +250,8 @@ export class Actions {
     const state = this.adopt(panel);
     const kernel = panel.sessionContext.session?.kernel;
     if (!kernel) throw new Error("This notebook has no kernel. Choose one with Kernel > Change Kernel.");
-    if (state.preparedKernel !== kernel) execute(kernel, this.#isDrill(panel) ? `${LOAD}\n%lab env practice` : LOAD);
+    if (state.preparedKernel !== kernel)
+      execute(kernel, this.#usesPracticeLab(panel) ? `${LOAD}\n%lab env practice` : LOAD);
     state.preparedKernel = kernel;
     return kernel;
   }
@@ -234,22 +259,29 @@ export class Actions {
   /**
    * @param {Lesson} lesson
    * @param {Part} [part]
+   * @param {boolean} [resumes] whether a learner who has left off within that part returns there
    */
-  async open(lesson, part) {
+  async open(lesson, part, resumes = false) {
     await Promise.allSettled([this.#routeChange]); // it rewrites the chapters
     const path = lesson.is_inherited ? await this.#preview(lesson) : this.course.outline.root + lesson.path;
-    if (lesson.kind === "drill") await this.#createDrillNotebook(path);
+    if (lesson.kind in INTRODUCTIONS) await this.#createNotebook(path, INTRODUCTIONS[lesson.kind]);
     this.workspace.leaveSidebar();
     const factory = path.endsWith(".md") ? "Markdown Preview" : undefined;
     const panel = await this.app.commands.execute("docmanager:open", { path, factory });
+    const arrival = this.#arrive(panel, path, part && (() => landOnPart(panel, lesson.parts, part, resumes)));
+    keyboardOf(panel)?.waitForArrival(arrival);
+    await arrival;
+    return panel;
+  }
+
+  async #arrive(panel, path, land) {
     await Promise.all([panel.context.ready, this.course.enter(path)]);
-    if (!this.course.lessonAt(path)) return panel;
+    if (!this.course.lessonAt(path)) return;
     this.workspace.placeNewTabs();
     this.course.select(path);
-    if (!factory) this.adopt(panel);
+    if (panel.sessionContext) this.adopt(panel);
+    land?.();
     await this.workspace.follow();
-    if (part) goToCell(panel, indexOfHeading(panel, part));
-    return panel;
   }
 
   async project(number = 0) {
@@ -279,11 +311,11 @@ export class Actions {
     return `${root}preview/${path}`;
   }
 
-  async #createDrillNotebook(path) {
+  async #createNotebook(path, introduction) {
     const { contents } = this.app.serviceManager;
     const directory = await contents.get(this.course.outline.root);
     if (directory.content.some((file) => file.path === path)) return;
-    const cells = [{ cell_type: "markdown", id: "intro", metadata: {}, source: DRILLS }];
+    const cells = [{ cell_type: "markdown", id: "intro", metadata: {}, source: introduction }];
     const metadata = { kernelspec: { name: "python3", display_name: "Python 3" } };
     await contents.save(path, { type: "notebook", content: { nbformat: 4, nbformat_minor: 5, metadata, cells } });
   }
@@ -310,7 +342,7 @@ export class Actions {
   }
 
   async resume(lesson, part) {
-    await this.startLab(await this.open(lesson, part));
+    await this.startLab(await this.open(lesson, part, true));
   }
 
   async startLab(notebook, firstCell) {
@@ -426,6 +458,7 @@ export class Actions {
   async check() {
     const origin = this.app.shell.currentWidget;
     await this.workspace.saveFiles();
+    if (this.course.lesson?.kind === "exam") return this.#reviewTask("Check", "check");
     if (this.#isProject)
       return this.show("Check", `%lab project check ${await this.#milestone()}`, {
         origin,
@@ -442,6 +475,7 @@ export class Actions {
   // A step that was solved elsewhere gets its verdict and its explanation, in place of any earlier failure.
   async #moveVerdictToCell(panel, result) {
     const outputs = result.output.model.toJSON();
+    replaceFailures(panel, outputs);
     const first = outputs.findIndex(({ metadata }) => metadata?.labkit?.solved);
     const index = first < 0 ? -1 : indexOfCell(panel, outputs[first].metadata.labkit.solved);
     const cell = panel.content.widgets[index];
@@ -578,7 +612,50 @@ export class Actions {
     await this.show("Current drill", "%lab drill show", { isLarge: true });
   }
 
+  async startExam() {
+    const { exam } = this.course.outline;
+    const replaces = exam.attempt ? " The tasks of your last exam are removed, with your work on them." : "";
+    if (!(await this.#confirm("Start the exam", EXAM_RULES + replaces))) return;
+    if (await this.#runExamCommand(exam.attempt ? "start --replace" : "start")) await this.examTask(1);
+  }
+
+  async examTask(number = nextTask(this.course.outline.exam)) {
+    await this.#runExamCommand(`task ${number}`);
+    if (this.course.lesson?.kind === "exam") await this.#terminalBeside();
+  }
+
+  async submitTask() {
+    await this.workspace.saveFiles();
+    await this.show("Submit", "%lab exam submit", { needsLesson: true });
+  }
+
+  async finishExam() {
+    if (!(await this.#confirm("Finish the exam", "This stops the clock, and shows your score."))) return;
+    await this.#runExamCommand("finish");
+  }
+
+  // After the exam, `verb` is `check` or `solution`.
+  #reviewTask(title, verb) {
+    const command = `%lab exam ${verb} ${this.course.outline.exam.attempt?.open}`;
+    return this.show(title, command, { needsLesson: true });
+  }
+
+  // Runs a command at the end of the exam's notebook, and returns whether the exam's clock runs afterwards.
+  async #runExamCommand(words) {
+    const panel = await this.open(this.course.outline.exam);
+    if (isRunning(panel)) throw new Error("A cell is still running. Wait for it or stop it, and then try again.");
+    await this.workspace.saveFiles();
+    if (!sourceOf(panel.content.widgets.at(-1))) panel.model.sharedModel.deleteCell(panel.model.cells.length - 1);
+    const index = this.#append(panel, `%lab exam ${words}`);
+    this.#append(panel, "");
+    await this.#runCell(panel, index);
+    await landOn(panel, index);
+    await this.course.reload();
+    return isExamRunning(this.course.outline.exam);
+  }
+
   async solution() {
+    if (this.course.lesson?.kind === "exam") return this.#reviewTask("Solution", "solution");
     if (this.#isProject) await this.show("Solution", `%lab project solution ${await this.#milestone()}`);
     else if (await this.#confirm("Show the solution", "This ends the drill."))
       await this.show("Solution", "%lab drill solution", { isLarge: true, needsLesson: true });
@@ -671,7 +748,7 @@ export class Actions {
     const chapter = this.course.chapters.find(({ parts }) => parts.some((part) => part.is_next));
     if (!chapter) return; // that route is finished too, which the panel shows
     const index = chapter.parts.findIndex((part) => part.is_next);
-    await this.open(chapter, index ? chapter.parts[index] : undefined);
+    await this.open(chapter, chapter.parts[index], true);
   }
 
   // A route changes the links in the chapters' files, so open ones are saved before and reloaded after.

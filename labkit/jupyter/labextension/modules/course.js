@@ -4,7 +4,7 @@
 
 const POLL_MS_MIN = 1000;
 const POLL_MS_MAX = 6000;
-const PROTOCOL = 2; // as in course_outline.py
+const PROTOCOL = 3; // as in course_outline.py
 const OUTDATED = "labkit was updated while JupyterLab ran. Start JupyterLab again, and reload this page.";
 /** @type {Lesson} */
 const PLAYGROUND = { kind: "playground", title: "Playground", path: "playground.ipynb" };
@@ -71,10 +71,10 @@ export class Course {
   /** @returns {Lesson | undefined} */
   lessonAt(path) {
     if (!this.outline) return undefined;
-    const { root, sections, project, practice } = this.outline;
+    const { root, sections, project, practice, exam } = this.outline;
     const exercises = sections.flatMap((section) => section.exercises);
     const chapters = this.chapters.flatMap((chapter) => [chapter, chapter.exercise]);
-    const lessons = [project, practice, PLAYGROUND, TOUR, ...exercises, ...chapters];
+    const lessons = [project, practice, exam, PLAYGROUND, TOUR, ...exercises, ...chapters];
     const name = path?.startsWith(root) && path.slice(root.length);
     const match = lessons.find((lesson) => lesson && [lesson.path, ...(lesson.other_paths ?? [])].includes(name));
     if (!match) return undefined;

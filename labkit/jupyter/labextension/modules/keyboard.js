@@ -1,9 +1,10 @@
 // A notebook's own keys, Shift+Enter and a question's numbers, wherever the learner has clicked. A view or a card is
 // beside the lesson: a click there selects no cell, and these keys go on from the cell that was selected. While labkit
-// is working on such a click, they wait, because its result decides which cell is next.
+// is working on such a click, they wait, because its result decides which cell is next. They also wait while the
+// notebook opens, when JupyterLab would drop them.
 
 import { VIEW } from "./pictures.js";
-import { chooseByNumber, isNumberKey, nearestQuestion } from "./question.js";
+import { chooseByNumber, isNumberKey, isRunKey, nearestQuestion } from "./question.js";
 
 const IN_CELL = `${VIEW}, .lk-card`;
 const BESIDE = `${IN_CELL}, .lk-dock, .lkp-result`;
@@ -14,8 +15,6 @@ const keyboards = new WeakMap();
 /** @returns {Keyboard} */
 export const keyboardOf = (notebook) => keyboards.get(notebook);
 
-const isRunKey = (event) =>
-  event.key === "Enter" && event.shiftKey && !(event.ctrlKey || event.altKey || event.metaKey);
 const hasNoTarget = () => document.activeElement === document.body;
 
 // JupyterLab selects the cell in which one of these events begins.
@@ -28,6 +27,8 @@ function keepSelection({ type, target }) {
 
 class Keyboard {
   #work = new Set();
+  #arrivals = new Set(); // the work of opening the notebook, which a change of its kernel does not end
+  #hasSession = false;
   #isCellDue = false;
   /** @type {KeyboardEvent | null} The number that was pressed after the Shift+Enter which is waiting. */
   #number = null;
@@ -38,6 +39,10 @@ class Keyboard {
     this.notebookActions = NotebookActions;
     this.notebook = notebook;
     this.listenIn(notebook.node);
+    this.waitForArrival(notebook.revealed);
+    notebook.sessionContext.ready.then(() => {
+      this.#hasSession = true;
+    });
     for (const type of ["mousedown", "focusin"]) notebook.node.addEventListener(type, keepSelection, true);
     const { statusChanged, kernelChanged, connectionStatusChanged } = notebook.sessionContext;
     statusChanged.connect((_, status) => (status === "dead" || status.endsWith("restarting")) && this.#abandonWork());
@@ -72,7 +77,7 @@ class Keyboard {
     const { target } = event;
     const isBeside = target === document.body || target.closest(BESIDE);
     if (target.closest(".xterm, .jp-Stdin")) return;
-    if (isRunKey(event) && (isBeside || this.#work.size)) {
+    if (isRunKey(event) && (isBeside || this.#work.size || this.#signpost || this.#needsKernel)) {
       event.preventDefault(); // it would press the button that has the focus
       event.stopPropagation();
       this.runNextCell();
@@ -99,8 +104,14 @@ class Keyboard {
       throw error;
     } finally {
       this.#work.delete(work);
+      this.#arrivals.delete(work);
       if (!this.#work.size) this.#runWaitingKeys();
     }
+  }
+
+  waitForArrival(arrival) {
+    this.#arrivals.add(arrival);
+    return this.waitFor(arrival).catch(console.warn);
   }
 
   dropWaitingKeys() {
@@ -110,15 +121,29 @@ class Keyboard {
 
   // The message that would have ended the work may never come.
   #abandonWork() {
-    this.#work.clear();
+    if (this.#work.size === this.#arrivals.size) return;
+    this.#work = new Set(this.#arrivals);
     this.dropWaitingKeys();
+  }
+
+  // JupyterLab would go on to the next cell without running this one.
+  get #needsKernel() {
+    return !this.#hasSession && this.notebook.content.activeCell?.model.type === "code";
+  }
+
+  // The selected cell, if the route leaves the notebook's order there.
+  get #signpost() {
+    const { activeCell } = this.notebook.content;
+    return activeCell?.hasClass("lk-signpost") ? activeCell : null;
   }
 
   #runWaitingKeys() {
     const { content, sessionContext, isDisposed } = this.notebook;
     const number = this.#number;
     if (!this.#isCellDue || isDisposed) return;
+    if (this.#needsKernel) return void this.waitForArrival(sessionContext.ready);
     this.dropWaitingKeys();
+    if (this.#signpost) return this.#signpost.node.querySelector("a")?.focus();
     if (hasNoTarget() || document.activeElement?.closest(BESIDE)) this.#focusCell();
     this.notebookActions.runAndAdvance(content, sessionContext);
     if (number) chooseByNumber(nearestQuestion(content), number);

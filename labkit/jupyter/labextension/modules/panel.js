@@ -4,6 +4,7 @@ import { Actions } from "./actions.js";
 import { Course } from "./course.js";
 import { diskSection } from "./disk.js";
 import { loadStyles } from "./elements.js";
+import { msUntilNextMinute } from "./exam.js";
 import { drawLessonBar } from "./lesson_bar.js";
 import { BUTTONS, isAvailable, PanelView } from "./panel_view.js";
 import { connect } from "./requests.js";
@@ -11,6 +12,7 @@ import { Workspace } from "./workspace.js";
 
 const ICON = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 24 24" width="16">
 <path class="jp-icon3" fill="#616161" d="M12 3.5 0.5 9 12 14.5 21 10.2V17h2V9zM5 13.3V17q7 6 14 0v-3.7l-7 3.4z"/></svg>`;
+const CHAPTER_LINK = /([^/]+\.ipynb)(?:\?[^#]*)?#cell-id=(.+)/;
 const PACKAGES = [
   "application",
   "apputils",
@@ -53,12 +55,17 @@ class CoursePanel {
     this.view?.draw();
     this.#drawBar();
     this.workspace.reloadFiles().catch(console.warn);
+    clearTimeout(this.clock);
+    const { exam } = this.course.outline; // an outdated server sends none
+    const delay = exam && msUntilNextMinute(exam);
+    if (delay) this.clock = setTimeout(() => this.#draw(), delay);
   }
 
   #drawBar() {
     const { bar, course, widget, workspace } = this;
     bar.setHidden(widget.isVisible || !course.lesson);
-    drawLessonBar(bar.node, course, workspace.textOf(course.path), this.act.bind(this), () => this.#focus());
+    const notebook = workspace.textOf(course.path);
+    drawLessonBar(bar.node, course, notebook, this.actions.level, this.act.bind(this), (name) => this.#focus(name));
   }
 
   // An open editor also needs the polls, to show what the terminal does to its file.
@@ -66,9 +73,10 @@ class CoursePanel {
     this.course.watch((this.widget.isVisible || this.workspace.isOpen) && !document.hidden);
   }
 
-  #focus() {
+  #focus(section) {
     this.app.shell.activateById(this.widget.id);
-    this.widget.node.querySelector("button:enabled")?.focus();
+    if (section) this.view?.showSection(section);
+    else this.widget.node.querySelector("button:enabled")?.focus();
   }
 
   #install() {
@@ -102,6 +110,7 @@ class CoursePanel {
     document.addEventListener("keydown", (event) => this.#onTerminalKey(event), true);
 
     app.shell.node.addEventListener("click", (event) => this.#followRouteLink(event), true);
+    app.shell.node.addEventListener("click", (event) => this.#followChapterLink(event), true);
 
     this.#addCommand("course", "L", { label: "Show the Course Panel", execute: () => this.#focus() });
     const hasLesson = () => Boolean(course.lesson);
@@ -123,6 +132,19 @@ class CoursePanel {
     event.preventDefault();
     event.stopPropagation();
     this.act("chooseRoute", decodeURIComponent(name))(event);
+  }
+
+  // JupyterLab would open the chapter, but scroll to the part only once, and to its code instead of its heading.
+  #followChapterLink(event) {
+    const link = event.target.closest(".jp-RenderedHTMLCommon a[href]");
+    const [, name, cell] = link?.getAttribute("href").match(CHAPTER_LINK) ?? [];
+    if (!name || link.origin !== location.origin) return;
+    const chapter = this.course.chapters.find(({ path }) => path.endsWith(`/${decodeURIComponent(name)}`));
+    const part = chapter?.parts.find((candidate) => candidate.cell === cell);
+    if (!part) return;
+    event.preventDefault();
+    event.stopPropagation();
+    this.act("open", chapter, part, true)(event);
   }
 
   // A terminal would send these keys to its shell before JupyterLab sees them.

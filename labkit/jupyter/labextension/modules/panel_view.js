@@ -7,6 +7,7 @@
 import { INCIDENT_AGAIN, incidentAgainCommand } from "./actions.js";
 import { TOUR } from "./course.js";
 import { element, redraw, text } from "./elements.js";
+import { examStatus, isExamRunning, taskButtons } from "./exam.js";
 
 const JUDGED = ["chapter", "exercise", "drill"];
 /** @type {{ action: keyof Actions, label: string, about: string, key?: string, kinds?: string[] }[]} */
@@ -76,19 +77,20 @@ export function isFinished(lesson, { has_instructor }) {
   return Boolean(handin || (!has_instructor && check && check.score >= check.max));
 }
 
-// Returns the lesson to go back to. At the end of a route there is none, unless the learner has begun a further part.
+// Returns the lesson that the learner had open last, if they have not finished it and Continue leads elsewhere.
 /** @param {Course} course */
-export function lessonToContinue({ outline, lastVisited, chapters, milestones }) {
-  const steps = [...milestones, ...chapters.flatMap(({ parts }) => parts)];
-  const isAtEnd = outline.ends_with_choice && !steps.some((step) => step.is_next);
-  const isLeftOpen = lastVisited?.parts?.some((part) => part.progress > 0 && !part.is_done);
-  return isAtEnd && lastVisited && isFinished(lastVisited, outline) && !isLeftOpen ? undefined : lastVisited;
+export function lessonLeftOpen({ outline, lastVisited, milestones }) {
+  const parts = lastVisited?.parts ?? [];
+  if (parts.some((part) => part.is_next) && !milestones.some((step) => step.is_next)) return undefined;
+  const hasOpenPart = parts.some((part) => part.progress > 0 && !part.is_done);
+  return lastVisited && (hasOpenPart || !isFinished(lastVisited, outline)) ? lastVisited : undefined;
 }
 
 // Drills, the review and the project repeat what was learned, so they can wait until something has been.
 /** @param {Course} course */
 export function isPracticeOfUse({ outline, chapters, lesson }) {
   if (lesson?.kind === "drill" || lesson?.kind === "project") return true;
+  if (outline.exam?.attempt) return true;
   if (outline.practice.has_drill || outline.project?.done) return true;
   if (!chapters.some(({ parts }) => parts.some((part) => part.is_next))) return true; // the route is finished
   return outline.has_exercises && chapters.some((chapter) => isFinished(chapter, outline));
@@ -133,13 +135,36 @@ function button(selector, label, click, attributes = {}) {
 }
 
 /** @param {Lesson} lesson */
-export function lessonButtons(lesson, act, omitted = "") {
-  const entries = BUTTONS.filter(({ action, kinds }) => action !== omitted && (kinds?.includes(lesson.kind) ?? true));
+export function lessonButtons(lesson, act) {
+  const entries = BUTTONS.filter(({ kinds }) => kinds?.includes(lesson.kind) ?? true);
   return entries.map((entry) => {
     const title = entry.key ? `${entry.about} (Alt+Shift+${entry.key})` : entry.about;
     const selector = entry.action === "check" ? "lkp-button.lkp-primary" : "lkp-button";
     return button(selector, entry.label, act(entry.action), { title, disabled: !isAvailable(entry, lesson) });
   });
+}
+
+// Returns the buttons that depend on the state of a drill, an incident or an exam.
+/** @param {Lesson} lesson */
+export function stateButtons(lesson, lab, level, act) {
+  const make = (label, title, ...action) => button("lkp-button", label, act(...action), { title });
+  if (lesson.has_drill)
+    return [make("Solution", "%lab drill solution", "solution"), make("End drill", "%lab drill stop", "endDrill")];
+  if (lab?.incidents?.includes(level?.incident)) {
+    const title = `Bring back this level's fault: ${incidentAgainCommand(level.incident)}`;
+    return [make(INCIDENT_AGAIN, title, "incidentAgain", level.incident)];
+  }
+  if (lesson.kind !== "exam") return [];
+  if (isExamRunning(lesson))
+    return [
+      make("Submit", "Record your work on this task: %lab exam submit", "submitTask"),
+      make("Next task", "Record your work, and open the next task: %lab exam task", "examTask"),
+      make("Finish", "Stop the clock, and show the score: %lab exam finish", "finishExam"),
+    ];
+  const start = make(lesson.attempt ? "New exam" : "Start the exam", "%lab exam start", "startExam");
+  if (!lesson.attempt?.open) return [start];
+  const check = make("Check", "Judge the open task again: %lab exam check", "check");
+  return [check, make("Solution", "Solve a copy of the open task: %lab exam solution", "solution"), start];
 }
 
 function ring(share) {
@@ -227,6 +252,14 @@ export class PanelView {
     redraw(route, this.#route());
   }
 
+  /** @param {"lab" | "files"} name */
+  showSection(name) {
+    const section = this.areas[name].parentNode;
+    section.open = true;
+    section.scrollIntoView({ block: "nearest" });
+    this.areas[name].querySelector("button")?.focus();
+  }
+
   // Choosing a later chapter scrolls the list of what runs out of sight.
   revealLab() {
     const section = this.areas.lab.parentNode;
@@ -243,7 +276,8 @@ export class PanelView {
   }
 
   #leadButton(verb, title, attributes) {
-    const selector = this.course.lesson ? "button.lkp-button.lkp-lead" : "button.lkp-button.lkp-lead.lkp-primary";
+    const isMain = !this.course.lesson && verb !== "Back to";
+    const selector = isMain ? "button.lkp-button.lkp-lead.lkp-primary" : "button.lkp-button.lkp-lead";
     return element(selector, attributes, text("strong", verb), " ", text("span", title));
   }
 
@@ -272,32 +306,29 @@ export class PanelView {
       const page = !has_instructor && pages.find(({ path }) => path === LAST_PAGE);
       return page && button("lkp-button.lkp-lead", `${verb}: ${page.title}`, this.act("open", page));
     }
-    const index = chapter.parts.findIndex((part) => part.is_next);
-    return this.#lead(verb, chapter, index ? chapter.parts[index] : undefined);
+    return this.#lead(
+      verb,
+      chapter,
+      chapter.parts.find((part) => part.is_next),
+    );
   }
 
   #welcome() {
     const { outline, chapters } = this.course;
-    const lastVisited = lessonToContinue(this.course);
     const hasBegun = chapters.some(({ parts }) => parts.some((part) => part.progress || part.is_done));
-    const lead = lastVisited ? this.#lead("Continue", lastVisited) : this.#upcoming(hasBegun ? "Continue" : "Start");
-    // After a change of the route, the next part can be elsewhere although the last chapter is half done.
-    const parts = lastVisited?.parts ?? [];
-    const isLeft = countDone(parts) > 0 && !parts.some((part) => part.is_next);
-    const next = lastVisited && (isLeft || isFinished(lastVisited, outline)) && this.#upcoming("Next");
+    const lead = this.#upcoming(hasBegun ? "Continue" : "Start"); // as on the start page
+    const leftOpen = lessonLeftOpen(this.course);
+    const back = leftOpen && this.#lead("Back to", leftOpen);
     const hasTour = outline.pages.some(({ path }) => path === TOUR.path);
     const tour = hasTour && button("lkp-button.lkp-lead", "Take the one-minute tour", this.act("open", TOUR));
-    return [text("h2", outline.title), lead, next, tour];
+    return [text("h2", outline.title), lead, back, tour];
   }
 
   /** @param {Lesson} lesson */
   #lesson(lesson) {
     const { outline } = this.course;
     const buttons = lessonButtons(lesson, this.act);
-    if (lesson.has_drill) {
-      buttons.push(button("lkp-button", "Solution", this.act("solution"), { title: "%lab drill solution" }));
-      buttons.push(button("lkp-button", "End drill", this.act("endDrill"), { title: "%lab drill stop" }));
-    }
+    if (lesson.kind !== "exercise") buttons.push(...stateButtons(lesson, null, undefined, this.act));
     if (lesson.kind === "project") {
       buttons.push(button("lkp-button", "Solution", this.act("solution"), { title: "%lab project solution" }));
       buttons.push(button("lkp-button", "Catch up", this.act("catchUp"), { title: "%lab project catch-up" }));
@@ -309,10 +340,12 @@ export class PanelView {
       lesson.exercise && !isFinished(lesson.exercise, outline) && this.#lead("Practice", lesson.exercise);
     return [
       text("h2", lesson.title),
+      lesson.attempt && element("p.lkp-clock", { role: "timer" }, examStatus(lesson)),
       ...this.#facts(lesson).map((fact) => fact && text("p.lkp-muted", fact)),
       notice && element("p.lkp-problem", { role: "status" }, notice),
       text("div.lkp-buttons", buttons),
-      this.#level(),
+      lesson.attempt && taskButtons(lesson.attempt, this.act),
+      this.#level(lesson),
       ...(isFinished(lesson, outline) ? [finish, outline.has_exercises && exercise, this.#upcoming("Next")] : []),
       lesson.kind === "project" && this.#afterMilestone(),
     ];
@@ -325,13 +358,11 @@ export class PanelView {
     return isReached && this.#upcomingChapter("Next");
   }
 
-  #level() {
+  /** @param {Lesson} lesson */
+  #level(lesson) {
     const { level } = this.actions;
     if (!level) return null;
-    const attributes = { title: `Bring back this level's fault: ${incidentAgainCommand(level.incident)}` };
-    const again =
-      this.course.lab?.incidents?.includes(level.incident) &&
-      button("lkp-button", INCIDENT_AGAIN, this.act("incidentAgain", level.incident), attributes);
+    const again = stateButtons(lesson, this.course.lab, level, this.act);
     return text("div.lkp-level", text("span.lkp-muted", `On screen: Level ${level.number}`), again);
   }
 
@@ -391,7 +422,7 @@ export class PanelView {
   }
 
   #practice() {
-    const { practice, project } = this.course.outline;
+    const { practice, project, exam } = this.course.outline;
     const { topics, due_questions: questions, due_drills: drills } = practice;
     const options = topics.map(({ name, result }) =>
       element("option", { value: name }, name[0].toUpperCase() + name.slice(1), result && `: ${result}`),
@@ -414,6 +445,8 @@ export class PanelView {
       practice.has_drill && row("drill", this.act("currentDrill"), null, "Current drill"),
       drills && row("repeat", this.act("newDrill", "--review"), null, "Repeat a drill", due(drills)),
       row("review", this.act("review"), null, "Review", due(questions)),
+      exam &&
+        row("exam", exam.attempt ? this.act("open", exam) : this.act("startExam"), null, exam.title, examStatus(exam)),
       project &&
         row("project", this.act("project"), null, project.title, `${project.done} of ${project.total} milestones`),
       text("div.lkp-parts", milestones),

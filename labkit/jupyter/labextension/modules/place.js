@@ -3,16 +3,27 @@
 /** @import { Course } from "./course.js" */
 
 import { parseWritefile } from "./languages.js";
+import { isRunKey } from "./question.js";
 
 const SAVE_DELAY_MS = 700;
+const MOVES = ["wheel", "pointerdown", "keydown"];
+// Alt+Shift with a letter presses a button.
+const isMove = ({ type, key, altKey }) => type !== "keydown" || !(altKey || key === "Shift");
 
 // A learner's cells have no marks, so the server names each notebook's tasks and levels, by cell ID.
 export const marksOf = new WeakMap();
 export const MARKS_ARRIVED = "labkit-marks";
 const taskAt = (panel, { model }) => marksOf.get(panel)?.tasks[model.id];
 
-export async function goToCell({ content }, index, align = "start") {
+const landings = new WeakMap(); // a notebook's `{ abort, keptCell }`, while `landOn` keeps a cell in sight
+const isLanding = (panel) => landings.has(panel);
+export const endLanding = (panel) => landings.get(panel)?.abort();
+
+export async function goToCell(panel, index, align = "start") {
   if (index < 0) return;
+  const { content } = panel;
+  endLanding(panel);
+  heldSight.delete(panel);
   content.activeCellIndex = index;
   content.deselectAll();
   // The promise is rejected if another scroll replaces this one.
@@ -30,7 +41,16 @@ export const indexOfHeading = (panel, part) => Math.max(0, indexOfCell(panel, pa
 export const partAt = (panel, parts, index) =>
   parts.findLast(({ cell }) => indexOfCell(panel, cell) <= index + 1) ?? parts[0];
 
-function visibleCells({ content }) {
+// Buttons act on what is in sight. A reflow or a reload changes that behind the learner's back, so from then until they
+// scroll or select a cell, this has the IDs of the cells that they saw before: `{ visible, inSight }`.
+const heldSight = new WeakMap();
+const cellsWith = (panel, ids) => ids.map((id) => panel.content.widgets[indexOfCell(panel, id)]).filter(Boolean);
+const idsOf = (cells) => cells.map(({ model }) => model.id);
+
+const visibleCells = (panel) =>
+  heldSight.has(panel) ? cellsWith(panel, heldSight.get(panel).visible) : cellsInFrame(panel);
+
+function cellsInFrame({ content }) {
   const frame = content.node.getBoundingClientRect();
   return (content.widgets ?? []).filter((cell) => {
     const box = cell.node.getBoundingClientRect();
@@ -46,6 +66,7 @@ export function cellOnScreen(panel) {
 
 // Returns the cells on screen, from its middle outwards. A task is as near as its text, even if its cell is off screen.
 export function cellsInSight(panel) {
+  if (heldSight.has(panel)) return cellsWith(panel, heldSight.get(panel).inSight);
   const { widgets, node } = panel.content;
   const frame = node.getBoundingClientRect();
   const middle = frame.top + frame.height / 2;
@@ -61,6 +82,8 @@ export function cellsInSight(panel) {
   }
   return [...cells];
 }
+
+const sightOf = (panel) => ({ visible: idsOf(visibleCells(panel)), inSight: idsOf(cellsInSight(panel)) });
 
 function isAnswer(panel, cell) {
   const { model, node } = cell;
@@ -160,38 +183,57 @@ export function fileInSight(panel) {
   return null;
 }
 
-// Text reflows when a notebook changes its width, which would move the learner's cell off screen.
-function keepInSightOnResize(panel) {
+// Shows the learner's cell again, and the task that they were looking at.
+async function scrollBack(panel) {
+  const { widgets, activeCellIndex } = panel.content;
+  // An empty cell, such as the one below a drill, shows nothing of the learner's place.
+  const index = widgets.slice(0, widgets.indexOf(cellOnScreen(panel)) + 1).findLastIndex(sourceOf);
+  const task = answerInSight(panel);
+  if (index < 0) return;
+  // JupyterLab may have taken a distant cell out of the page.
+  if (!widgets[index].node.offsetHeight) await panel.content.scrollToItem(index).catch(() => {});
+  widgets[index].node.scrollIntoView({ block: "nearest" });
+  const isNearTask = (other) => Math.abs(widgets.indexOf(task) - other) <= 1;
+  if (task && [index, activeCellIndex].some(isNearTask)) revealTask(panel, task);
+}
+
+// Text reflows when a notebook changes its width, and a result's pane takes some of its height.
+function holdSightOnResize(panel) {
   const { content } = panel;
-  let width = content.node.offsetWidth;
-  let cell, answer;
+  const size = () => [content.node.offsetWidth, content.node.offsetHeight];
+  let [width, height] = size();
+  let seen = sightOf(panel);
 
   function remember() {
-    if (content.node.offsetWidth !== width) return; // this scroll is an effect of the resize
-    cell = cellOnScreen(panel);
-    answer = answerInSight(panel);
+    if (String(size()) !== String([width, height])) return; // this scroll is an effect of the resize
+    // The table of contents or a search may have led elsewhere.
+    const isElsewhere = () => !cellsInFrame(panel).some((cell) => visibleCells(panel).includes(cell));
+    if (heldSight.has(panel) && !isLanding(panel) && isElsewhere()) heldSight.delete(panel);
+    seen = sightOf(panel);
   }
-  async function restore(index, task) {
-    if (index < 0) return;
-    const target = content.widgets[index];
-    // JupyterLab may have taken a distant cell out of the page.
-    if (!target.node.offsetHeight) await content.scrollToItem(index).catch(() => {});
-    target.node.scrollIntoView({ block: "nearest" });
-    const isNearTask = (other) => Math.abs(content.widgets.indexOf(task) - other) <= 1;
-    if (task && [index, content.activeCellIndex].some(isNearTask)) revealTask(panel, task);
+  function release() {
+    heldSight.delete(panel);
+    remember();
   }
   const observer = new ResizeObserver(() => {
-    if ([0, width].includes(content.node.offsetWidth)) return;
-    width = content.node.offsetWidth;
-    // An empty cell, such as the one below a drill, shows nothing of the learner's place.
-    const upToCell = content.widgets.slice(0, content.widgets.indexOf(cell) + 1);
-    const index = upToCell.findLastIndex(({ model }) => model.sharedModel.source);
-    restore(index, answer);
+    const [newWidth, newHeight] = size();
+    if (newWidth === width && newHeight === height) return remember();
+    const isOpening =
+      isLanding(panel) && (!panel.isRevealed || cellsInFrame(panel).some((cell) => cell.isPlaceholder()));
+    if (seen.visible.length && !isOpening && !heldSight.has(panel)) heldSight.set(panel, seen);
+    if (!newWidth) return; // behind another tab
+    if (newWidth !== width && heldSight.has(panel) && !isLanding(panel)) scrollBack(panel);
+    [width, height] = [newWidth, newHeight];
   });
-  observer.observe(content.node);
+  for (const node of [content.node, content.viewportNode]) observer.observe(node);
   content.node.addEventListener("scroll", remember, true);
+  for (const type of MOVES)
+    content.node.addEventListener(type, (event) => isMove(event) && release(), { capture: true, passive: true });
   content.activeCellChanged.connect(() => {
-    cell = content.activeCell;
+    release();
+    // It is about to be scrolled into sight.
+    const selected = idsOf(content.widgets.slice(content.activeCellIndex, content.activeCellIndex + 2));
+    if (!seen.visible.includes(selected[0])) seen = { visible: selected.slice(0, 1), inSight: selected };
   });
   panel.disposed.connect(() => observer.disconnect());
 }
@@ -206,18 +248,48 @@ export function milestoneInSight(page) {
   return milestoneHeadings(page).filter((heading) => heading.getBoundingClientRect().top < middle).length;
 }
 
-// Cells get their real heights only as they render, which moves the active one. Follow it until the learner acts.
-function holdActiveCell({ content }, signal) {
-  const observer = new ResizeObserver(() => content.activeCell?.node.scrollIntoView({ block: "start" }));
-  observer.observe(content.viewportNode);
-  signal.addEventListener("abort", () => observer.disconnect());
+// Selects a cell, and keeps it in sight until the learner moves on. One scroll would not do, because JupyterLab
+// draws cells when it has time, and pictures arrive later still. Each changes the heights above.
+export async function landOn(panel, index, align = "start", cursor = index) {
+  if (index < 0) return;
+  const { content } = panel;
+  const [cell, selected] = [content.widgets[index], content.widgets[cursor]];
+  const keptCell = () => (content.activeCell === selected ? cell : content.activeCell);
+  const follow = () => keptCell()?.node.scrollIntoView({ block: keptCell() === cell ? align : "nearest" });
+  const observer = new ResizeObserver(follow);
+  const listeners = new AbortController();
+  function abort() {
+    landings.delete(panel);
+    observer.disconnect();
+    listeners.abort();
+  }
+  endLanding(panel);
+  landings.set(panel, { abort, keptCell });
+  for (const node of [content.node, content.viewportNode]) observer.observe(node);
+  const options = { capture: true, passive: true, signal: listeners.signal };
+  for (const type of MOVES)
+    panel.node.addEventListener(type, (event) => isMove(event) && !isRunKey(event) && abort(), options);
+  content.activeCellIndex = cursor;
+  content.deselectAll();
+  heldSight.delete(panel);
+  await Promise.all([panel.revealed, cell.ready]);
+  if (!listeners.signal.aborted) follow();
 }
 
-// Returns a function that releases the restored cell, as input does.
+// Goes to a part's heading. With `resumes`, a learner who has left off within that part stays there.
+export function landOnPart(panel, parts, part, resumes) {
+  const { activeCellIndex } = panel.content;
+  const heading = part === parts[0] ? 0 : indexOfHeading(panel, part);
+  const isWithin = activeCellIndex >= heading && partAt(panel, parts, activeCellIndex) === part;
+  return landOn(panel, resumes && isWithin ? activeCellIndex : heading);
+}
+
+// Restores the learner's place in a notebook that has just opened, and saves it from then on.
 /** @param {Course} course */
 export function keepPlace(panel, course) {
   const lessonPath = () => panel.context.path.slice(course.outline.root.length);
-  const opening = new AbortController();
+  const sightKey = () => `labkit-sight:${panel.context.path}`;
+  const placeCell = () => (landings.get(panel)?.keptCell() ?? cellOnScreen(panel))?.model.id;
   let timer = 0;
 
   function save() {
@@ -225,7 +297,7 @@ export function keepPlace(panel, course) {
     if (panel.isDisposed || course.path !== panel.context.path) return;
     const path = lessonPath();
     const { places } = course.outline;
-    const cell = (opening.signal.aborted ? cellOnScreen(panel) : panel.content.activeCell)?.model.id;
+    const cell = placeCell();
     if (!cell || (places[path] === cell && Object.keys(places).at(-1) === path)) return;
     delete places[path];
     places[path] = cell;
@@ -236,25 +308,30 @@ export function keepPlace(panel, course) {
     clearTimeout(timer);
     timer = setTimeout(save, SAVE_DELAY_MS);
   }
-  const flush = () => timer && save();
+  function beforeReload() {
+    if (timer) save();
+    const cursor = panel.content.activeCell?.model.id;
+    sessionStorage.setItem(sightKey(), JSON.stringify({ cell: placeCell(), cursor, ...sightOf(panel) }));
+  }
 
   const parts = course.lessonAt(panel.context.path)?.parts ?? [];
   const routeStart = parts[0]?.is_skipped && parts.find((part) => !part.is_skipped);
-  const place = course.outline.places[lessonPath()];
+  const sight = JSON.parse(sessionStorage.getItem(sightKey()) ?? "null");
+  const place = sight?.cell ?? course.outline.places[lessonPath()];
   const index = routeStart && !place ? indexOfHeading(panel, routeStart) : indexOfCell(panel, place);
-  if (panel.content.activeCellIndex <= 0) goToCell(panel, index);
-  keepInSightOnResize(panel);
-  holdActiveCell(panel, opening.signal);
-  for (const type of ["wheel", "pointerdown", "keydown"])
-    panel.node.addEventListener(type, () => opening.abort(), { capture: true, passive: true, signal: opening.signal });
-  panel.model.cells.changed.connect(() => opening.abort());
+  sessionStorage.removeItem(sightKey());
+  holdSightOnResize(panel);
+  const cursor = indexOfCell(panel, sight?.cursor); // the learner may have scrolled away from it before a reload
+  if (panel.content.activeCellIndex > 0) landOn(panel, panel.content.activeCellIndex);
+  else landOn(panel, index, "start", cursor < 0 ? index : cursor);
+  if (sight?.visible.length) heldSight.set(panel, sight);
+  panel.model.cells.changed.connect(() => endLanding(panel));
   panel.content.activeCellChanged.connect(saveSoon);
   for (const type of ["scroll", "focusin"]) panel.content.node.addEventListener(type, saveSoon, true);
-  window.addEventListener("beforeunload", flush);
+  window.addEventListener("beforeunload", beforeReload);
   panel.disposed.connect(() => {
-    opening.abort();
-    window.removeEventListener("beforeunload", flush);
+    endLanding(panel);
+    window.removeEventListener("beforeunload", beforeReload);
   });
   saveSoon();
-  return () => opening.abort();
 }

@@ -5,6 +5,9 @@ import { questionBox, showFeedback } from "./question_box.js";
 
 export const isPlainKey = (event) => !(event.shiftKey || event.ctrlKey || event.altKey || event.metaKey);
 
+export const isRunKey = (event) =>
+  event.key === "Enter" && event.shiftKey && !(event.ctrlKey || event.altKey || event.metaKey);
+
 // Some keyboards need Shift for a digit.
 export const isNumberKey = (event) => /^[1-9]$/.test(event.key) && !(event.ctrlKey || event.altKey || event.metaKey);
 

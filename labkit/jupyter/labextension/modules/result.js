@@ -4,7 +4,8 @@
 import { element, text } from "./elements.js";
 import { answerInSight, cellsInSight, revealTask } from "./place.js";
 
-const SHARE = { small: 0.4, large: 0.85 };
+const TASK_SHARE = 0.27; // of the window, which the notebook keeps for the task and its answer
+const LARGE_SHARE = 0.85; // of the notebook
 const SMALL_PX_MIN = 120; // the head, a verdict and its hint
 
 export class ResultPane {
@@ -105,9 +106,10 @@ export class ResultPane {
     if (!this.pane.isVisible) return;
     const wanted = this.head.offsetHeight + this.note.offsetHeight + this.output.node.offsetHeight + 20;
     const available = this.notebook.node.offsetHeight;
-    const small = Math.max(available * SHARE.small, SMALL_PX_MIN, wanted - this.#heightBelowConclusions());
+    const besideTask = available - this.notebook.toolbar.node.offsetHeight - innerHeight * TASK_SHARE;
+    const small = Math.max(besideTask, SMALL_PX_MIN, wanted - this.#heightBelowConclusions());
     this.size.hidden = wanted <= small;
-    const height = Math.min(wanted, available * SHARE.large, this.isLarge ? wanted : small);
+    const height = Math.min(wanted, available * LARGE_SHARE, this.isLarge ? wanted : small);
     this.pane.node.style.minHeight = `${Math.round(height)}px`;
     const keepsTask = !this.isLarge && cellsInSight(this.notebook).includes(this.answer);
     this.notebook.fit();

@@ -18,6 +18,7 @@ export interface Outline {
   pages: { title: string; path: string }[];
   project: (Lesson & { done: number; total: number; steps?: MilestoneStep[] }) | null;
   practice: Lesson & { due_questions: number; due_drills: number; topics: { name: string; result: string }[] };
+  exam: Lesson;
 }
 
 export interface Section {
@@ -30,7 +31,7 @@ export interface Section {
 }
 
 export interface Lesson {
-  kind: "chapter" | "exercise" | "drill" | "project" | "playground";
+  kind: "chapter" | "exercise" | "drill" | "exam" | "project" | "playground";
   title: string;
   path: string;
   is_inherited?: boolean; // labkit's, so the author's course has no file for it
@@ -40,6 +41,7 @@ export interface Lesson {
   required?: Mark | null; // the last check, without optional levels
   handin?: Mark | null;
   has_drill?: boolean;
+  attempt?: ExamAttempt | null;
   next?: number;
   total?: number;
   milestones?: { number: number; title: string; is_done: boolean }[];
@@ -70,6 +72,14 @@ export interface MilestoneStep {
   minutes: number;
   is_done: boolean;
   is_next: boolean; // before the part that is next
+}
+
+export interface ExamAttempt {
+  tasks: { is_visited: boolean }[];
+  open: number; // or 0
+  seconds_left: number; // when this was sent
+  is_finished: boolean;
+  score: string;
 }
 
 export interface Mark {

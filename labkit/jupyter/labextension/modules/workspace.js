@@ -5,7 +5,7 @@
 /** @import { Course } from "./course.js" */
 
 import { hasRoomForSidebar, isNarrow, onColumnsChanged, Sidebar, sharesTabBar, widenForTerminal } from "./layout.js";
-import { goToCell } from "./place.js";
+import { landOn } from "./place.js";
 import { waitForSaves } from "./save_queue.js";
 
 const STATE = "labkit:workspaces";
@@ -212,7 +212,7 @@ export class Workspace {
     const text = this.textOf(this.#path);
     if (!text || !this.isOpen || this.course.path !== this.#path) return;
     this.app.shell.activateById(text.id);
-    goToCell(text, text.content.activeCellIndex ?? -1);
+    landOn(text, text.content.activeCellIndex ?? -1);
   }
 
   async #fileModel(path) {
