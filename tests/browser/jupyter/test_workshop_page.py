@@ -102,8 +102,11 @@ def test_the_end_has_the_learners_results_and_one_way_on(browser, workshop, monk
         card.get_by_text("You predicted: Ada and Ben").wait_for()
 
         learner.select("your route ends here")
+        for _ in range(2):  # it must not lead into the next part
+            learner.page.keyboard.press("Shift+Enter")
+        learner.page.locator(".jp-mod-active a:focus").wait_for()
         learner.picture("workshop-way-on")
-        learner.page.get_by_role("link", name="Continue with the route").click()
+        learner.page.keyboard.press("Enter")
         learner.wait_for_notebook("notebooks/02-running-containers.ipynb")
 
 

@@ -1,10 +1,11 @@
 """A simulated learner in Chromium, on a laptop's screen, whose moves nobody has scripted.
 
-    python -m tests.support.browser.explorer [PART...] [--seeds FIRST-LAST] [--verbose]
+    python -m tests.support.browser.explorer [PART...] [--seeds FIRST-LAST] [--slow 4] [--verbose]
 
-A seed jumps to some step of a part. It then clicks anything in a view or on a card, presses keys
-with or without waiting, skips and repeats cells, reloads the page, and resumes a stopped lab. After
-each move, `Explorer.inspect` looks for what a learner must never meet.
+A seed follows a link to a part, and jumps to one of its steps. It then clicks anything in a view or
+on a card, presses keys with or without waiting, skips and repeats cells, changes the layout,
+reloads the page, and resumes a stopped lab. After each move, `Explorer.inspect` looks for what a
+learner must never meet. All seeds share one server and one page, but each has its own copy and lab.
 
 Without a PART such as 11.4, the seeds go round the workshop. learners/explorer.py needs no
 browser, and follows each part to its end.
@@ -29,15 +30,17 @@ from labkit.client.shutdown import take_down
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.records.labs.labs import all_labs
 from tests.browser.conftest import running_browser, running_lab
+from tests.support.browser import screen
 from tests.support.browser.lab_objects import differences
-from tests.support.browser.panel import Learner
+from tests.support.browser.panel import LAPTOP, Learner
+from tests.support.browser.screen import PANEL
 
 WORKSHOP = ["11.4", "13.1", "16.1", "12.2", "04.2", "01.3", "00.1", "01.2", "15.1", "01.1", "00.2"]
 MOVES = 8
 DOCKS = re.compile(r"^%lab view .*--dock.*", re.MULTILINE)
 VIEW = "section.lkv:visible"
+WINDOWS = [LAPTOP, {"width": 1366, "height": 700}, {"width": 1600, "height": 800}]
 
-PANEL = "[...jupyterapp.shell.widgets('main')].find((widget) => widget.content?.widgets)"
 CELL = f"{PANEL}.content.widgets.find(({{model}}) => model.id === id)"
 IS_IDLE = f"""() => {PANEL}.sessionContext.session?.kernel.status === 'idle'
   && {PANEL}.content.widgets.every(({{model}}) => model.executionState !== 'running')
@@ -73,6 +76,8 @@ TARGETS = """() => {
     }
   return targets;
 }"""
+IS_OPEN = "path => jupyterapp.shell.currentWidget?.context?.path === path"
+IS_SHOWN = f"() => {PANEL}?.isRevealed && {PANEL}.hasClass('lkp-lesson')"
 HAS_STARTED = "window.jupyterapp?.restored.then(() => true)"
 HAS_FOCUS = "() => document.activeElement !== document.body"
 IS_TYPING = "() => document.activeElement.matches('input[type=search], input[type=text]')"
@@ -97,6 +102,7 @@ class Explorer:
         shutil.copytree(folder / "course", folder / self.name, symlinks=True)
         [notebook] = folder.glob(f"{self.name}/notebooks/{number}-*.ipynb")
         self.path = str(notebook.relative_to(folder))
+        self.place = place
         self.earlier_labs = {lab.paths.home for lab in self.all_labs()}
         self.moves, self.findings = [], {}
         self.undone = {}
@@ -118,9 +124,52 @@ class Explorer:
         return self.findings
 
     def open(self):
-        self.learner.open_file(self.path)
-        self.learner.wait_for_notebook(self.path)
-        self.learner.run({"id": self.part.id})
+        """Follow a link to the part, and run its first cell. A hasty learner waits for nothing."""
+        self.page.set_viewport_size(LAPTOP)
+        self.link_to_part().click()
+        self.page.wait_for_function(IS_OPEN, arg=self.path)
+        is_hasty = self.random.random() < 0.5
+        if is_hasty:
+            self.note("Shift+Enter")
+            self.page.keyboard.press("Shift+Enter")
+        self.page.wait_for_function(IS_SHOWN, polling=100)
+        first_cell = self.position["ids"].index(self.part.id)
+        heading = first_cell - 1 if self.part.number > 1 else 0  # with the chapter's opening
+        if not self.becomes(lambda: self.position["index"] == heading + is_hasty, timeout_s=10):
+            kind = "Shift+Enter is lost on arrival" if is_hasty else "a link misses its part"
+            self.report(kind, f"cell {self.position['index']}, and the heading is {heading}")
+        if is_hasty and self.position["index"] == first_cell:
+            self.note("Shift+Enter")
+            self.page.keyboard.press("Shift+Enter")
+            self.expect("Shift+Enter is lost on arrival", lambda: self.runs[self.part.id], 60)
+        else:
+            self.learner.wait_for_notebook(self.path)
+        self.expect_none("the cursor is out of sight", screen.hidden_cursor)
+        if not self.runs[self.part.id]:
+            self.learner.run({"id": self.part.id})
+
+    def link_to_part(self):
+        """Return the signpost's link that leads to the part, or else its row in the panel."""
+        number, _, _ = self.place.partition(".")
+        earlier = max((place for place in WORKSHOP if place < self.place), default=number)[:2]
+        if self.place in WORKSHOP and earlier != number and self.random.random() < 0.7:
+            self.note(f"follow the link in chapter {earlier}")
+            folder = self.learner.lab.folder
+            [notebook] = folder.glob(f"{self.name}/notebooks/{earlier}-*.ipynb")
+            self.learner.open_file(str(notebook.relative_to(folder)))
+            self.page.wait_for_function(IS_SHOWN, polling=100)
+            self.learner.select("skip the rest of this chapter")
+            return self.page.locator(".jp-Cell.jp-mod-active a[href*='/files/']")
+        self.note("choose the part in the panel")
+        self.learner.open_file(f"{self.name}/start.md")
+        self.page.wait_for_function("() => !document.querySelector('.lkp-chapter[aria-current]')")
+        self.learner.show_panel()
+        if self.place not in WORKSHOP:
+            self.learner.click("Show what is off your route")
+        fold = self.learner.button(f"Parts of {number}")
+        if fold.get_attribute("aria-expanded") == "false":
+            fold.click()
+        return self.learner.panel.locator(f"[data-key$='{self.part.id}']")
 
     def begin(self):
         """Start the part, and jump to its first view or a step below, with the card's help."""
@@ -140,7 +189,7 @@ class Explorer:
               if (document.fullscreenElement) await document.exitFullscreen();
               await jupyterapp.serviceManager.sessions.shutdownAll();
               await {PANEL}?.context.save();
-              {PANEL}?.dispose();
+              for (const tab of [...jupyterapp.shell.widgets('main')]) tab.dispose();
             }}"""
         )
         if self.paths:
@@ -153,6 +202,8 @@ class Explorer:
             self.click_and_press: 10,
             self.click: 4,
             self.read_on: 4,
+            self.ask_twice: 2,
+            self.toggle_panel: 1.5,
             self.repeat: 1,
             self.skip: 0.7,
             self.reload: 0.5,
@@ -223,6 +274,49 @@ class Explorer:
         elif before["asks"] and not self.page.evaluate(is_chosen, [before["id"], number - 1]):
             self.report("a number does not answer", self.focus)
 
+    def toggle_panel(self):
+        self.note("fold or unfold the panel")
+        self.leave_full_screen()
+        was_in_sight = not screen.hidden_cursor(self.page)
+        self.page.locator(".lm-TabBar-tab[data-id=labkit-course]").click()
+        self.page.evaluate(f"{PANEL}.activate()")
+        if was_in_sight:
+            self.expect_none("the cursor is out of sight", screen.hidden_cursor)
+
+    def resize(self):
+        window = self.random.choice([size for size in WINDOWS if size != self.page.viewport_size])
+        self.note(f"resize to {window['width']} × {window['height']}")
+        self.page.set_viewport_size(window)
+
+    def ask_twice(self):
+        """Scroll, and press Hint before and after a reflow. Both must be about the same step."""
+        self.leave_full_screen()
+        distance = self.random.choice([0, 300, 700, 1500])
+        self.note(f"scroll by {distance}")
+        self.page.locator(".jp-Notebook:visible").hover(position={"x": 8, "y": 8})
+        self.page.mouse.wheel(0, distance)
+        self.page.wait_for_timeout(300)
+        first = self.ask_for_hint()
+        self.random.choice([self.toggle_panel, self.resize, self.reload])()
+        self.settle()
+        second = self.ask_for_hint()
+        if first != second:
+            self.report("a reflow changes what a button acts on", f"{first!r}, then {second!r}")
+        self.page.keyboard.press("Escape")
+
+    def ask_for_hint(self):
+        """Press Hint, and return the beginning of its answer, which names the step."""
+        self.note("Hint")
+        self.page.get_by_role("button", name="Hint", exact=True).click()
+        self.learner.result.get_by_text("%hint", exact=True).first.wait_for()
+        self.settle()
+        self.learner.see_result(re.compile(r"\w"))
+        self.expect_none("a result has no room", screen.cramped_result)
+        return self.learner.result.locator(".lkp-result-body").inner_text().strip()[:40]
+
+    def leave_full_screen(self):
+        self.page.evaluate("document.fullscreenElement && document.exitFullscreen()")
+
     def repeat(self):
         if above := self.steps_above():
             self.jump(self.random.choice(above[-3:]))
@@ -234,7 +328,7 @@ class Explorer:
     def jump(self, step):
         """Run a step out of order. If a card objects, press its button, and maybe a key at once."""
         self.note(f"jump to {step.id}")
-        self.page.evaluate("document.fullscreenElement && document.exitFullscreen()")
+        self.leave_full_screen()
         cell = self.learner.select({"id": step.id})
         self.fill_gap(step.id)
         self.page.keyboard.press("Shift+Enter")
@@ -262,6 +356,7 @@ class Explorer:
 
     def reload(self):
         self.note("reload")
+        before, was_in_sight = self.position, not screen.hidden_cursor(self.page)
         self.page.evaluate(f"{PANEL}.context.save()")
         self.page.goto(f"{self.learner.lab.url}/lab/tree/{self.path}")
         self.page.wait_for_function(
@@ -269,6 +364,10 @@ class Explorer:
             " && document.querySelector('.lkp-lesson .lk-text')"
         )
         self.page.locator("#jupyterlab-splash").wait_for(state="detached")
+        self.page.wait_for_function(IS_SHOWN, polling=100)
+        self.expect("a reload moves the cursor", lambda: self.position["id"] == before["id"])
+        if was_in_sight:
+            self.expect_none("the cursor is out of sight", screen.hidden_cursor)
 
     def resume(self):
         """Stop the kernel and the lab, as at the end of a day, come back, and run the next cell."""
@@ -300,6 +399,25 @@ class Explorer:
         while self.learner.problems:
             self.report("a script has failed", self.learner.problems.pop())
         self.inspect_dock()
+        self.expect_none("a picture is cut off", screen.cut_pictures)
+        self.expect_none("a result has no room", screen.cramped_result)
+        self.expect_none("a button that the text names is out of sight", self.hidden_buttons)
+        if evidence := screen.outdated_raft_picture(self.page):
+            self.report("a picture is older than its sentence", evidence)
+
+    def hidden_buttons(self, page):
+        """Return the hidden ones of the lesson's buttons, and of those that its view offers now."""
+        sources = page.evaluate(f"{PANEL}.model.sharedModel.cells.map((cell) => cell.source)")
+        offered = page.locator(".lk-dock .lkv:not(.lkv-open) :is(button, [role=button]):visible")
+        labels = "\n".join(offered.all_text_contents())
+        named = [label for label in screen.named_buttons(" ".join(sources)) if label in labels]
+        return screen.hidden_buttons(page, {*screen.LESSON_BUTTONS, *named})
+
+    def expect_none(self, kind, find_fault):
+        """Report what a function of screen.py finds, unless that passes as the page is drawn."""
+        timeout_s = 0 if kind in self.findings else 3
+        if not self.becomes(lambda: not find_fault(self.page), timeout_s):
+            self.report(kind, find_fault(self.page))
 
     def expect_in_sight(self, button):
         self.expect("a card's button is out of sight", lambda: button.evaluate(BUTTON_IS_IN_SIGHT))
@@ -376,7 +494,7 @@ class Explorer:
                 return
 
     def becomes(self, condition, timeout_s=3):
-        deadline = time.monotonic() + timeout_s
+        deadline = time.monotonic() + timeout_s * self.learner.slowdown
         while not condition():
             if time.monotonic() > deadline:
                 return False
@@ -394,20 +512,21 @@ class Explorer:
 
 
 @contextlib.contextmanager
-def workshop(browser):
+def workshop(browser, slowdown=1):
     """Yield a learner whose server has a copy of the workshop, which each walk duplicates."""
     with running_lab() as lab:
         lab.labkit("course copy course")
         with Learner(browser, lab) as learner, ThreadPoolExecutor(1) as learner.cleanup:
             learner.page.on("dialog", lambda dialog: dialog.accept())  # "Leave this page?"
             learner.page.wait_for_function(HAS_STARTED)
+            learner.slow_down(slowdown)
             yield learner
 
 
-def explore_seeds(places, seeds, log):
+def explore_seeds(places, seeds, slowdown, log):
     """Print the result of each seed's walk, and return the number of walks with each fault."""
     faults, failed = Counter(), 0
-    with running_browser() as browser, workshop(browser) as learner:
+    with running_browser() as browser, workshop(browser, slowdown) as learner:
         for seed in seeds:
             place, started = places[(seed - 1) % len(places)], time.monotonic()
             explorer = Explorer(learner, place, seed, log)
@@ -426,6 +545,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("parts", nargs="*")
     parser.add_argument("--seeds", default="1-1", help="a range, such as 1-60")
+    parser.add_argument("--slow", type=int, default=1, help="slow the page down by this factor")
     parser.add_argument("--verbose", "-v", action="store_true", help="print every move")
     args = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the lab is still stopped
@@ -435,7 +555,8 @@ def main():
         if args.verbose:
             print(time.strftime("%X"), move, flush=True)
 
-    return 1 if explore_seeds(args.parts or WORKSHOP, range(first, last + 1), log) else 0
+    seeds = range(first, last + 1)
+    return 1 if explore_seeds(args.parts or WORKSHOP, seeds, args.slow, log) else 0
 
 
 if __name__ == "__main__":

@@ -16,6 +16,7 @@ class Learner(Page):
         self.panel = self.page.locator("#labkit-course")
         self.bar = self.page.locator(".lkp-bar")
         self.result = self.page.locator(".lkp-result:visible")
+        self.slowdown = 1
         route = f"lab/tree/{path}" if path else "lab"
         self.page.goto(f"{lab.url}/{route}?reset&token={TOKEN}")
 
@@ -31,6 +32,12 @@ class Learner(Page):
         self.page.evaluate("window.jupyterapp.serviceManager.sessions.shutdownAll()")
         self.page.close()
         assert error or self.problems == [], self.problems
+
+    def slow_down(self, factor):
+        """Make the page's scripts and layout take `factor` times as long, also after a reload."""
+        self.slowdown = factor
+        devtools = self.page.context.new_cdp_session(self.page)
+        devtools.send("Emulation.setCPUThrottlingRate", {"rate": factor})
 
     def picture(self, name):
         path = ARTIFACTS / f"panel-{name}.png"
