@@ -27,7 +27,7 @@ from labkit.lessons.recording.capture import record_run, stream, used_variables
 from labkit.lessons.recording.command_line import CommandLine
 from labkit.lessons.recording.folder import work_paths
 from labkit.lessons.recording.recorded_ids import describe_pasted
-from labkit.lessons.recording.transcript import Entry, Transcript, known_files
+from labkit.lessons.recording.transcript import Entry, Transcript, edited_text, known_files
 from labkit.lessons.recording.upgrade import TRANSCRIPT_VERSION, upgrade_history
 from labkit.records.course.answers import answers_for
 from labkit.records.course.course_panel import PANEL_CELL
@@ -77,7 +77,7 @@ class LessonTranscript(Transcript):
                 entry["data"] = b64encode(contents.get(entry["content"], b"")).decode()
         return entries
 
-    def snapshot(self, named: Iterable[str] = (), **fields: Any) -> None:
+    def snapshot(self, named: Iterable[str] = (), **fields: Any) -> list[Entry]:
         """Record the files that have changed: the exercise's, and those at or below `named`."""
         paths = list(named)
         # Any other directory, such as the home directory, is not part of the work.
@@ -85,7 +85,7 @@ class LessonTranscript(Transcript):
             paths.append(".")
         skipped = [f"{self.lesson}.zip"]
         names = chain.from_iterable(work_paths(self.root, path, skipped) for path in paths)
-        self.record_files(self.root, names, known_files(self.entries()), **fields)
+        return self.record_files(self.root, names, known_files(self.entries()), **fields)
 
     def begin_step(self, kind: str, paths: Iterable[str] = (), **fields: Any) -> str:
         """Record what has happened since the last step, and then this one. Return its ID."""
@@ -95,7 +95,9 @@ class LessonTranscript(Transcript):
             since = [e["at"] for e in self.entries() if e["kind"] in ("start", "resume")]
             if resume["time"] > max(since, default=0):
                 self.add("resume")
-        self.snapshot(paths)
+        if text := edited_text(self.root, self.snapshot(paths)):
+            in_files = describe_pasted(text, selected_inventory(self.lab).items.values())
+            fields["pasted"] = [*fields.get("pasted", ()), *in_files]
         self.add(kind, id=step, root=str(self.root), **self.context(), **fields)
         return step
 

@@ -1,6 +1,7 @@
 """A transcript: an append-only file with one JSON object, an *entry*, per line.
 
-A *step* is a run of a cell or a typed command. Each entry has a `kind` and the time, `at`:
+A *step* is a run of a cell or a typed command. Its `pasted` IDs include those in the files that
+were edited since the step before. Each entry has a `kind` and the time, `at`:
 
     start      the first entry, with the format's `version` and the `answers` that existed before
     cell       a step begins: its `id`, `source`, `cell_id`, `cwd` and `pasted` IDs
@@ -36,10 +37,11 @@ from typing import Any
 from labkit.base.environment.real.cipher import AesGcm, stored_key
 from labkit.base.errors import InvalidParameter
 from labkit.base.files.stored_file import lock_file, read_json_lines
-from labkit.lessons.recording.folder import MAX_FILES, FileVersion, read_version
+from labkit.lessons.recording.folder import MAX_FILES, FileVersion, read_file, read_version
 
 Entry = dict[str, Any]
 """One line of a transcript, such as `{"kind": "end", "at": 1.5, "id": "7c1f", "status": 0}`."""
+_MAX_EDITED_BYTES = 64 << 10
 _MAX_BYTES = 40 << 20
 
 
@@ -169,6 +171,13 @@ class Transcript:
                 entries.append(new_entry("skipped", **common))
         self.extend(entries)
         return entries
+
+
+def edited_text(root: Path, entries: Iterable[Entry]) -> str:
+    """Return the text of the small files among new entries, in which IDs may have been pasted."""
+    contents = (read_file(root / e["path"]) or b"" for e in entries if e["kind"] == "file")
+    small = (data for data in contents if 0 < len(data) <= _MAX_EDITED_BYTES)
+    return b"\n".join(small).decode(errors="replace")
 
 
 def known_files(entries: Iterable[Entry]) -> dict[str, str]:

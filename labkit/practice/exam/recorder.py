@@ -23,7 +23,7 @@ from labkit.lessons.recording.capture import record_run, stream, used_variables
 from labkit.lessons.recording.command_line import CommandLine, flagged_files
 from labkit.lessons.recording.folder import MAX_FILES, read_version, work_paths
 from labkit.lessons.recording.recorded_ids import describe_pasted
-from labkit.lessons.recording.transcript import Transcript, known_files
+from labkit.lessons.recording.transcript import Entry, Transcript, edited_text, known_files
 from labkit.practice.exam.attempt import ExamAttempt
 from labkit.practice.exam.definition import EXAM_FILE, Exam
 from labkit.records import exam_journal
@@ -93,7 +93,7 @@ class Recorder:
         paths = (path for path in self._paths(task) if path.startswith(f"{task}/"))
         return {path: read_version(self.directory, path).digest for path in paths}
 
-    def record_files(self, task: str, **fields: Any) -> None:
+    def record_files(self, task: str, **fields: Any) -> list[Entry]:
         """Record the files that have changed before the deadline, however they were edited."""
         work = self.attempt.work_on(task)
         known, until = work[0]["files"] | known_files(work), self.attempt.ends_at
@@ -108,6 +108,7 @@ class Recorder:
                 limits = f"{MAX_FILES} files of 1 MiB each, and 30 MiB in all"
                 print(f"{entry['path']} is not recorded: an exam takes {limits}", file=sys.stderr)
         self._record_written(task)
+        return entries
 
     def _record_written(self, task: str) -> None:
         """Record the Markdown cells of a task's notebook, and when they were saved."""
@@ -125,13 +126,13 @@ class Recorder:
     def step(self, kind: str, task: str, text: str, **fields: Any) -> Iterator[str]:
         """Record a cell or a command, and select its task's lab for the block. Provide its ID.
 
-        The IDs and generated names in `text` are recorded with the objects that they stand for.
+        The IDs and generated names in `text` and in edited files are recorded with their objects.
         """
         self.ensure_time()
         cwd = self.working_directory()
         lab = self.lab(task)
         with self.task_lab(lab):
-            self.record_files(task)
+            text = f"{text}\n{edited_text(self.directory, self.record_files(task))}".strip()
             hold(lab)
             step = os.urandom(6).hex()
             pasted = []

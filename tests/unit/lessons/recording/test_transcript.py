@@ -23,10 +23,12 @@ from labkit.client.ownership.files import stamp
 from labkit.client.selection import Selection
 from labkit.grading.replay.transcript_notebook import TranscriptNotebook
 from labkit.lessons.checks.exercise import Exercise
-from labkit.lessons.recording import folder, restore
+from labkit.lessons.checks.state.inventory import Inventory, Item
+from labkit.lessons.recording import folder, lesson_transcript, restore
 from labkit.lessons.recording import transcript as transcript_module
 from labkit.lessons.recording.command_line import CommandLine
 from labkit.lessons.recording.lesson_transcript import LessonTranscript, record_typed
+from labkit.lessons.recording.recorded_ids import RecordedIds
 from labkit.lessons.recording.typed_cells import missing_commands
 from tests.lab.grading import tiny
 
@@ -174,6 +176,23 @@ def test_each_step_sees_the_files_with_their_modes_and_links_as_they_were(monkey
     look()
     replay(monkeypatch, look=lambda: seen.append(tree(Path.cwd())))
     assert seen == expected
+
+
+def test_a_digest_that_was_pasted_into_a_file_becomes_the_replays(monkeypatch):
+    def lab_with(digest):
+        return {digest: Item("digest", digest, "localhost/shop:2")}
+
+    students, replays = "a1" * 32, "b2" * 32
+    inventory = Inventory(lab_with(students), is_complete=True)
+    monkeypatch.setattr(lesson_transcript, "selected_inventory", lambda _: inventory)
+    Path("pod.yaml").write_text(f"image: localhost/shop@sha256:{students}\n")
+    typed("kubectl apply -f pod.yaml")
+    cells = built().cells
+    holders = [output["metadata"] for cell in cells for output in cell.get("outputs", ())]
+    ids = RecordedIds(holders[0]["labkit"]["pasted"], lambda: lab_with(replays))
+    code = "".join(ids.rewrite(cell["source"]) for cell in cells)
+    assert f"shop@sha256:{replays}" in code
+    assert students not in code
 
 
 def test_a_steps_own_output_stays_and_what_was_saved_meanwhile_arrives(monkeypatch):
