@@ -129,7 +129,24 @@ def hint_after_get(call: Call, kind: Kind, table: Json) -> bool:
         elif kind.full == "pods" and "ago" in str(cells.get("Restarts")):
             suspects.append(metadata)
     causes = (_listed_cause(call, kind, metadata) for metadata in suspects[:_RESTARTED_MAX])
-    return _print_hint(call, next(filter(None, causes), None))
+    return _print_hint(call, next(filter(None, causes), None) or _way_in(call, kind, table))
+
+
+def _way_in(call: Call, kind: Kind, table: Json) -> str | None:
+    """Return how to reach a listed Ingress, whose ADDRESS is one of the lab's inner network."""
+    if kind.plural != "ingresses":
+        return None
+    from labkit.client.targets.selection import is_lab_server
+
+    titles = [column["name"] for column in table["columnDefinitions"]]
+    rows = (dict(zip(titles, row["cells"], strict=False)) for row in table["rows"])
+    address = next(filter(None, (cells.get("Address") for cells in rows)), None)
+    if not (address and is_lab_server(call.client.selection.paths, call.client.context.server)):
+        return None
+    return (
+        f"{address} answers only pods and containers. For the URL on this machine, "
+        "run `%lab kube service ingress-nginx/ingress-nginx-controller`"
+    )
 
 
 # -- findings on the object that was shown -------------------------------------------------------
