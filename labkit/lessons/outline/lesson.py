@@ -262,6 +262,8 @@ class Part:
     is_optional: bool = False
     other_engines: str = ""
     """In the first part: what of the chapter works on an engine besides the lab's."""
+    answers: Mapping[str, list[str]] = field(default_factory=dict, hash=False)
+    """The questions that people search for and that this part answers, each with its drills."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -370,6 +372,7 @@ def read_lesson(number: str, document: Mapping[str, Any]) -> Lesson:
                     tuple(metadata.get("pulls", ())),
                     bool(metadata.get("optional")),
                     metadata.get("other engines", ""),
+                    metadata.get("answers", {}),
                 )
             )
             continue

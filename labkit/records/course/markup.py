@@ -14,6 +14,7 @@
     #| optional                    on a part: the chapter can be finished without it
     #| minutes: 12                 on a part: how long it takes
     #| pulls: busybox redis        on a part: the images to fetch
+    #| answers DRILL…: QUESTION    on a part: a question for the site's index, and drills on it
     #| names: containers web db    on the first part: the names that must be free
     #| other engines: TEXT         on the first part: what works on an engine besides the lab's
 
@@ -53,7 +54,7 @@ _NO_WORK = re.compile(
 _USAGE = (
     "name: NAME, task: NN.P, edit: FILE, gap: TEXT, begin gap and end gap, exit STATUS: TEXT, "
     "needs: NEED…, ordered, action: COMMAND, optional, minutes: NUMBER, pulls: IMAGE…, "
-    "names: KIND NAME…, other engines: TEXT"
+    "answers DRILL…: QUESTION, names: KIND NAME…, other engines: TEXT"
 )
 
 
@@ -208,15 +209,24 @@ def _read_lines(source: str, marks: dict[str, Any]) -> list[str]:
                 marks["lab"] = "own"  # it has no effect: every chapter has its own lab
             case ["ordered" | "optional" as name] if not words:
                 marks[name] = True
-            case ["minutes"] if value.strip().isdecimal():
-                marks["minutes"] = int(value)
-            case ["names"] if words in (["swarm"], ["cluster"]):
-                marks.setdefault("names", {})[words[0]] = True
-            case ["names"] if len(words) > 1:
-                marks.setdefault("names", {}).setdefault(words[0], []).extend(words[1:])
-            case _:
-                raise ValueError(f"cannot read the mark `#| {line}`")
+            case keys:
+                _read_part_mark(line, keys, value, marks)
     return gaps
+
+
+def _read_part_mark(line: str, keys: list[str], value: str, marks: dict[str, Any]) -> None:
+    words = value.split()
+    match keys:
+        case ["minutes"] if value.strip().isdecimal():
+            marks["minutes"] = int(value)
+        case ["answers", *drills] if words:
+            marks.setdefault("answers", {})[value.strip()] = drills
+        case ["names"] if words in (["swarm"], ["cluster"]):
+            marks.setdefault("names", {})[words[0]] = True
+        case ["names"] if len(words) > 1:
+            marks.setdefault("names", {}).setdefault(words[0], []).extend(words[1:])
+        case _:
+            raise ValueError(f"cannot read the mark `#| {line}`")
 
 
 def is_work(source: str) -> bool:

@@ -186,6 +186,24 @@ def test_a_new_build_removes_its_own_old_pages_and_no_file_of_the_user(own_cours
     assert (OUT / "CNAME").read_text() == (OUT / "index.html").read_text() == "mine"
 
 
+def test_a_marked_question_leads_to_its_part_and_names_its_drill(own_course):
+    def mark(chapter, line):
+        chapter.write_text(chapter.read_text().replace("#| minutes", f"{line}\\n#| minutes", 1))
+
+    mark(CHAPTER, "#| answers kube-quota: Why | is <b>it</b> Pending?")
+    mark(Path("notebooks/31-walrus.ipynb"), "#| answers: What is a walrus?")
+    assert course(f"site {OUT} --no-run") == 0
+    page = (OUT / "docs/questions.html").read_text()
+    assert "Why | is <b>it</b> Pending? (30.1)" in text_of(page)
+    assert "<code>kube-quota</code>" in page
+    assert "walrus" not in page
+    assert '30-first.html#part-1"' in page
+    assert re.search(r'<h2.*id="part-1"', (OUT / "notebooks/30-first.html").read_text())
+    mark(CHAPTER, "#| answers kube-quote: Why?")
+    with pytest.raises(LabkitError, match=r"part 30\.1: no drill is named 'kube-quote'"):
+        course(f"site {OUT} --no-run")
+
+
 def test_a_link_to_a_missing_heading_is_reported(own_course, capsys):
     add_text("See [below](#nowhere).")
     assert course(f"site {OUT} --no-run") == 1

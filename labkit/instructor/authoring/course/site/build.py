@@ -21,6 +21,7 @@ from labkit.instructor.authoring.course.publish import write_preview
 from labkit.instructor.authoring.course.site.course_pages import CoursePages
 from labkit.instructor.authoring.course.site.images import fetch_with_login, link_downloads
 from labkit.instructor.authoring.course.site.pages import HOME, Menu, Pages
+from labkit.instructor.authoring.course.site.questions import QUESTIONS, questions_page
 from labkit.instructor.authoring.course.site.recorder import record_notebook
 from labkit.instructor.authoring.course.site.run import Run, keep_run
 from labkit.lessons.outline.index import ChapterInfo, chapters_of, lesson_of
@@ -178,12 +179,16 @@ def build_course_site(
 ) -> list[str]:
     """Write an instructor's site, for a course that is published at `url`. Return the problems."""
     with site_build(author, course, course.root / ".labkit/site-runs", say) as build:
+        questions = questions_page(build.course)  # a wrong mark must not cost a whole run
         build.run_chapters(numbers)
         setup = "Install labkit as your instructor describes, and run this"
         setup += ":" if url else ", with the course's address in place of `URL`:"
         setup += f"\n\n```sh\nlabkit lab {shlex.quote(url or 'URL')}\n```"
         pages = CoursePages(build.pages, build.course, build.runs, setup)
         menu = pages.add()
+        if questions:
+            build.pages.add_page(QUESTIONS, questions)
+            menu.append(QUESTIONS)
         build.pages.add_page(HOME, _home_page(build.course, pages, setup))
         if not pages.has_view:
             say("The first page has no picture, because no chapter that was run opens a view.")

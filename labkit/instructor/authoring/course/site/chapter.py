@@ -13,6 +13,7 @@ from labkit.base.output.sanitize import strip_ansi
 from labkit.base.types import JsonDict
 from labkit.instructor.authoring.course.site.figures import Figures
 from labkit.instructor.authoring.course.site.pages import Pages
+from labkit.instructor.authoring.course.site.questions import part_anchor
 from labkit.instructor.authoring.course.site.recorder import WIDGET
 from labkit.instructor.authoring.course.site.run import Run
 from labkit.lessons.outline.lesson import Lesson, Step
@@ -37,6 +38,8 @@ _ACT_BELOW = (
 )
 _NO_TERMINAL = '<p class="aside">In the lab, a terminal opens here. It was not recorded.</p>'
 _HEADING = re.compile(r"(?m)^#{1,3} ")
+_LAST_SECTION = re.compile(r"(?s:.*\n)?## .*")
+"""A text up to the end of its last heading with `##`."""
 _LATER_HEADING = re.compile(r"\n(?=#{2,} )")
 _PREDICTION_NOTES = {
     "open": "Predict first, and then see what happened.",
@@ -81,7 +84,7 @@ class ChapterText:
         """
         blocks: list[str] = []
         is_folded = is_in_diagnosis = False
-        for cell in cells:
+        for cell in self._with_anchors(cells):
             if is_folded and not self._is_answer(cell):
                 blocks.append(self._embed("</details>"))
                 is_folded = False
@@ -99,6 +102,18 @@ class ChapterText:
                 is_folded = bool(self._fold_title(step))
         blocks += [self._embed("</details>")] * (is_folded + is_in_diagnosis)
         return "\n\n".join(blocks)
+
+    def _with_anchors(self, cells: Sequence[Cell]) -> list[Cell]:
+        """Give each part its anchor, at the end of the heading above it."""
+        result, above = list(cells), None
+        for index, cell in enumerate(cells):
+            if cell["cell_type"] == "markdown" and _LAST_SECTION.match(source_of(cell)):
+                above = index
+            elif (part := self._parts.get(cell.get("id", ""))) and above is not None:
+                anchor = f'\\g<0> <span id="{part_anchor(part.number)}"></span>'
+                source = _LAST_SECTION.sub(anchor, source_of(cells[above]), count=1)
+                result[above], above = {**cells[above], "source": source}, None
+        return result
 
     def _begins_section(self, cell: Cell) -> bool:
         if cell["cell_type"] == "markdown":
