@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import http.client
 import os
 import select
 import socket
@@ -11,9 +10,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter
-from labkit.client.dialed_connection import DialedConnection
 
 if TYPE_CHECKING:
+    import http.client
     import ssl
 
     from labkit.client.ssh import SshDialer
@@ -55,6 +54,11 @@ class ConnectionPool:
         With `duplex`, its socket can be half-closed and used by two threads, even with TLS.
         Raises InvalidParameter if the address is malformed.
         """
+        # This takes a fifth of a short command, and Tab completion mostly sends no request.
+        import http.client
+
+        from labkit.client.dialed_connection import DialedConnection
+
         scheme, _, rest = self._address.partition("://")
         if scheme == "unix":
             return DialedConnection(partial(_dial_unix, rest), "docker", None, timeout_s)

@@ -10,7 +10,6 @@ Nothing here prints. Failures are `ApiError` (the other side answered) or `Conne
 
 from __future__ import annotations
 
-import http.client
 import os
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -28,6 +27,7 @@ from labkit.client.selection import Selection
 from labkit.client.streams import HijackedStream, Response, StreamResponse
 
 if TYPE_CHECKING:
+    import http.client
     import socket
     import ssl
 
@@ -287,6 +287,8 @@ class EngineApi:
         read: bool,
     ) -> Response | StreamResponse:
         """Send one HTTP request, and return its response: all of it with `read`, else a stream."""
+        from http.client import HTTPException
+
         if needs_firewall(method, target.partition("?")[0]) and self._is_in_own_kernel():
             from labkit.client.module_wait import wait_for_modules
 
@@ -306,7 +308,7 @@ class EngineApi:
             raise Unavailable(
                 f"{self.address} did not answer within {effective_timeout_s} s"
             ) from error
-        except (http.client.HTTPException, OSError) as error:
+        except (HTTPException, OSError) as error:
             connection.close()
             if not _is_transport_error(error):
                 raise  # the source of an upload failed
@@ -451,8 +453,9 @@ class LabApi(EngineApi):
 
 def _is_transport_error(error: Exception) -> bool:
     import ssl
+    from http.client import HTTPException
 
-    return isinstance(error, http.client.HTTPException | ConnectionError | ssl.SSLError)
+    return isinstance(error, HTTPException | ConnectionError | ssl.SSLError)
 
 
 def _version_key(text: str) -> tuple[int, ...]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import http.client
 import json
 
 from labkit.base.errors import (
@@ -97,6 +96,8 @@ def error_from(status: int, body: bytes) -> ApiError:
         message = payload["message"]
         hint = payload.get("hint")
     except (ValueError, KeyError, TypeError):
+        from http.client import responses
+
         message = body.decode(errors="replace").strip()
-        message = message or f"request returned {http.client.responses.get(status, status)}"
+        message = message or f"request returned {responses.get(status, status)}"
     return api_error(status, str(message), hint=hint)

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import codecs
 import contextlib
-import http.client
 import json
 import socket
 from collections.abc import Callable, Iterator
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any, Self
 
 from labkit.base.errors import SystemFailure
+
+if TYPE_CHECKING:
+    import http.client
 
 _CHUNK = 1 << 16
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import os
 import re
-import secrets
 
 SHORT_ID_LENGTH = 12
 _HEX = re.compile(r"[0-9a-f]{1,64}\Z")
@@ -16,7 +16,7 @@ def new_id() -> str:
     digits as a number. Docker rejects such IDs for the same reason.
     """
     while True:
-        identifier = secrets.token_hex(32)
+        identifier = os.urandom(32).hex()
         if not identifier[:SHORT_ID_LENGTH].isdecimal():
             return identifier
 

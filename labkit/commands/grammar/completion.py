@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from labkit.base.errors import LabkitError
 from labkit.commands.grammar.tree import Command, Tree
@@ -46,8 +45,7 @@ _ACCEPTS_STOPPED = frozenset(
 )
 
 
-@dataclass(frozen=True, slots=True)
-class Completion:
+class Completion(NamedTuple):
     """A completion candidate: `text` replaces the word being typed, `kind` and `detail` describe
     it.
     """

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from http.client import IncompleteRead
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, LabkitError
@@ -14,6 +13,8 @@ if TYPE_CHECKING:
 
 def run_reporting_errors(work: Callable[[], int], surface: Surface) -> int:
     """Run `work` and return its exit code, printing user errors instead of raising them."""
+    from http.client import IncompleteRead  # Tab completion imports this module, and needs no HTTP
+
     try:
         return work()
     except LabkitError as error:

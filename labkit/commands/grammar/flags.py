@@ -12,7 +12,7 @@ import math
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 from labkit.base.dockerapi.quantities import parse_bytes, parse_cpus, parse_duration_ns
 from labkit.base.errors import InvalidParameter
@@ -37,8 +37,7 @@ class FlagHelp(Exception):
         self.deprecated = deprecated
 
 
-@dataclass(frozen=True, slots=True)
-class Flag:
+class Flag(NamedTuple):
     """One flag: `kind` decides how its text is read and whether it may be given repeatedly."""
 
     long: str

@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from labkit.base.errors import CommandError
 from labkit.commands.grammar.flags import Flag, Flags, flag_usages, read_table
@@ -50,8 +50,7 @@ class Command:
         return self.description.partition("\n")[0]
 
 
-@dataclass(frozen=True, slots=True)
-class Group:
+class Group(NamedTuple):
     """A command that only groups subcommands, such as `container`."""
 
     path: str
@@ -193,13 +192,16 @@ def help_text(
             f"{tree.program} {spelling}" for spelling in (command.path, *command.spellings)
         )
         text += f"\nAliases:\n  {names}\n"
+    if children := tree.children(path) if path else ():
+        text += f"\nCommands:\n{_listing(children)}"
     if command.table:
         text += f"\nOptions:\n{flag_usages(command.table, columns - 1, foreign=foreign)}"
     return text
 
 
 def _listing(words: Sequence[tuple[str, str]]) -> str:
-    return "".join(f"  {word:<11} {short}\n" for word, short in words)
+    width = max([11, *(len(word) for word, _ in words)])
+    return "".join(f"  {word:<{width}} {short}\n" for word, short in words)
 
 
 def _group_help(tree: Tree, name: str, path: str, group: Group) -> str:

@@ -162,7 +162,8 @@ def _split_at_separator(tokens: list[str]) -> tuple[list[str], list[str] | None]
 
 
 def _print_help(surface: Surface, path: str, topic: Command | Group | None) -> int:
-    surface.out(help_text(command_tree(), path, topic, surface.help_columns))
+    tree = command_tree(path.partition(" ")[0])
+    surface.out(help_text(tree, path, topic, surface.help_columns))
     return 0
 
 

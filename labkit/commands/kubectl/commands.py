@@ -1,6 +1,6 @@
 """The index of kubectl commands. Each module in `cmd` declares its own in `COMMANDS`.
 
-Running a command imports only its module. Help and completion import all of them.
+Running a command imports only its module. Help and completion import those of a first word.
 """
 
 from __future__ import annotations
@@ -68,9 +68,9 @@ def _declared_in(module: str) -> tuple[Command, ...]:
 
 
 @cache
-def command_tree() -> Tree:
-    """Return the tree of all commands, which imports every command's module."""
-    modules = sorted(set(_MODULES.values()))
+def command_tree(start: str = "") -> Tree:
+    """Return the tree of the commands that begin with `start`, and import their modules."""
+    modules = sorted({module for words, module in _MODULES.items() if words.startswith(start)})
     return Tree(
         program="kubectl",
         description="Manage a Kubernetes cluster",
@@ -104,7 +104,7 @@ def find_command(args: Sequence[str]) -> tuple[str, Command | Group | None, list
         for command in _declared_in(module) if module else ():
             if spelling in (command.path, *command.spellings):
                 return command.path, command, list(args[size:])
-    return command_tree().find(args)
+    return command_tree(args[0] if args else "").find(args)
 
 
 def command_first(args: Sequence[str]) -> list[str]:

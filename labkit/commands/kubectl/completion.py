@@ -7,7 +7,6 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import LabkitError
-from labkit.client.kube import KubeClient
 from labkit.client.kubeconfig import read_context
 from labkit.client.selection import Selection
 from labkit.commands.grammar.completion import Completion
@@ -68,11 +67,7 @@ def _candidates(
     command, rest = _command(command_first(args))
     if command is None:
         prefix = " ".join(_operands(GLOBAL, args))
-        if not prefix or prefix in command_tree().group_index:
-            yield from (
-                Completion(*child[:1], "command", child[1])
-                for child in command_tree().children(prefix)
-            )
+        yield from _children(prefix, current)
         return
     table = [*GLOBAL, *command.table]
     previous = rest[-1] if rest else ""
@@ -91,7 +86,7 @@ def _candidates(
         yield from (Completion(f"--{flag.long}", "flag", flag.help) for flag in table)
         return
     if not rest:
-        yield from _children(command.path)
+        yield from _children(command.path, current)
     cluster = _ClusterCompleter(rest, selection, clients)
     if pending_flag == "namespace":
         yield from cluster.names(cluster.kinds.find("namespaces"))
@@ -109,14 +104,14 @@ def _operands(table: Sequence[Flag], args: Sequence[str]) -> list[str]:
         return [arg for arg in args if not arg.startswith("-")]
 
 
-def _children(path: str) -> Iterator[Completion]:
-    for name, text in command_tree().children(path):
+def _children(path: str, current: str) -> Iterator[Completion]:
+    for name, text in command_tree(path.partition(" ")[0] or current).children(path):
         yield Completion(name, "command", text)
 
 
 def _command(args: Sequence[str]) -> tuple[Command | None, list[str]]:
     for size in range(min(len(args), 3), 0, -1):
-        command = command_tree().index.get(" ".join(args[:size]))
+        command = command_tree(args[0]).index.get(" ".join(args[:size]))
         if command is not None:
             return command, list(args[size:])
     return None, list(args)
@@ -128,6 +123,8 @@ class _ClusterCompleter:
     def __init__(
         self, words: Sequence[str], selection: Selection, known: dict[Any, Any] | None
     ) -> None:
+        from labkit.client.kube import KubeClient  # commands and flags complete without HTTP
+
         context = read_context(selection)
         clients = known if known is not None else {}
         key = context, "completion"

@@ -7,11 +7,13 @@ This mirrors client-go's discovery client and RESTMapper.
 
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import quote
 
 from labkit.base.errors import CommandError
-from labkit.client.kube import KubeClient
+
+if TYPE_CHECKING:
+    from labkit.client.kube import KubeClient
 
 _ACCEPT = (
     "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList,"
@@ -113,7 +115,7 @@ def kind_without_discovery(value: Mapping[str, Any]) -> Kind:
 class RestMapper:
     """The resource types that a cluster serves, discovered on first use and cached."""
 
-    def __init__(self, client: KubeClient) -> None:
+    def __init__(self, client: "KubeClient") -> None:
         self._client = client
 
     def __iter__(self) -> Iterator[Kind]:

@@ -171,6 +171,19 @@ def test_the_command_line_starts_without_heavy_imports() -> None:
     assert result.stderr.strip() == "[]"
 
 
+@pytest.mark.parametrize("line", ["docker ru", "docker run --na", "labkit ku"])
+def test_commands_and_flags_complete_without_http(line: str) -> None:
+    code = (
+        f"import sys; from labkit import cli; cli.main(['completion', 'next', {line!r}]); "
+        "print({'http.client', 'ssl', 'html'} & set(sys.modules), file=sys.stderr)"
+    )
+    result = subprocess.run(
+        [sys.executable, "-c", code], capture_output=True, text=True, check=True
+    )
+    assert result.stdout.startswith(line.split()[-1])
+    assert result.stderr.strip() == "set()"
+
+
 def test_modules_in_the_working_directory_are_not_imported(
     tmp_path: Path, own_lab: LabPaths, monkeypatch: pytest.MonkeyPatch
 ) -> None:

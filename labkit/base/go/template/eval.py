@@ -6,6 +6,7 @@ import functools
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
+from labkit.base.go import NESTING_MAX
 from labkit.base.go.strconv import go_quote
 from labkit.base.go.template.functions import (
     FUNCTIONS,
@@ -15,7 +16,7 @@ from labkit.base.go.template.functions import (
     kind_of,
     type_name,
 )
-from labkit.base.go.template.nodes import NESTING_MAX, Node, Template
+from labkit.base.go.template.nodes import Node, Template
 from labkit.base.go.template.values import GO_NIL, NO_VALUE, GoMap, GoStruct, go_format
 
 _REPETITIONS_MAX = 1_000_000

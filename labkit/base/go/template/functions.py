@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import html
 from collections.abc import Callable, Mapping
 from typing import Any
 from urllib.parse import quote_plus
@@ -15,6 +14,10 @@ from labkit.base.go.template.values import (
     GoNil,
     go_format,
     go_json,
+)
+
+_HTML_ESCAPES = str.maketrans(
+    {"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&#34;", "'": "&#39;", "\0": "\ufffd"}
 )
 
 
@@ -195,9 +198,7 @@ FUNCTIONS: dict[str, Callable[..., Any]] = {
     "print": _print,
     "println": lambda *values: " ".join(go_format(v, nested=True) for v in values) + "\n",
     "printf": _printf,
-    "html": lambda *values: (
-        html.escape(_print(*values)).replace("&quot;", "&#34;").replace("&#x27;", "&#39;")
-    ),
+    "html": lambda *values: _print(*values).translate(_HTML_ESCAPES),
     "js": lambda *values: _escape_js(_print(*values)),
     "urlquery": lambda *values: quote_plus(_print(*values)),
     "eq": _equal,

@@ -5,9 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-NESTING_MAX = 100
-"""The depth of actions, parentheses and inclusions. Go allows far more, but Python's stack less."""
-
 
 @dataclass(slots=True)
 class Node:

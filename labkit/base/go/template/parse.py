@@ -7,9 +7,10 @@ from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from typing import Any
 
+from labkit.base.go import NESTING_MAX
 from labkit.base.go.strconv import go_quote
 from labkit.base.go.template.lex import Lexer, TemplateSyntaxError, Token, unquote
-from labkit.base.go.template.nodes import NESTING_MAX, Node, Template
+from labkit.base.go.template.nodes import Node, Template
 
 FUNCTION_NAMES = frozenset(
     (

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from labkit.base.errors import CommandError
-from labkit.base.go.template.nodes import NESTING_MAX
+from labkit.base.go import NESTING_MAX
 
 _FILTER = r"@?(?P<path>[^=!<>]*?)\s*(?:(?P<sign>==|!=|<=|>=|<|>)\s*(?P<value>.+))?\Z"
 

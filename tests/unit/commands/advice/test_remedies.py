@@ -5,7 +5,6 @@ The source is read, so that a sentence is covered although no test provokes it.
 
 import ast
 import re
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -65,7 +64,7 @@ def problem_of(words, tree=DOCKER):
 
     def parse(table, args, *, interspersed):
         # A placeholder is no valid number or duration.
-        table = [flag if flag.kind == "bool" else replace(flag, kind="string") for flag in table]
+        table = [flag if flag.kind == "bool" else flag._replace(kind="string") for flag in table]
         args = [arg for arg in args if arg != "--help" and not re.match(f"-.*{VALUE}-", arg)]
         return parse_flags(table, args, interspersed=interspersed)[1]
 

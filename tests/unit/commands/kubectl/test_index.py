@@ -11,6 +11,7 @@ from unittest.mock import Mock
 import pytest
 
 from labkit.base.errors import CommandError
+from labkit.commands.grammar.tree import help_text
 from labkit.commands.kubectl import cmd, commands, main
 from labkit.commands.kubectl.patches import json_patched
 
@@ -61,3 +62,20 @@ def test_help_lists_the_types_that_can_be_created(line, kind, subcommand, tmp_pa
     surface = Mock(help_columns=100)
     assert main(line.format(kind).split(), surface=surface, cwd=tmp_path, selection=Mock()) == 0
     assert f"\n  {subcommand} " in surface.out.call_args.args[0]
+
+
+def test_the_help_of_create_lists_what_it_can_create():
+    text = help_text(commands.command_tree("create"), *commands.find_command(["create"])[:2], 80)
+    kinds = {
+        line.split()[0] for line in text.partition("Commands:\n")[2].split("\n\n")[0].split("\n")
+    }
+    assert {"deployment", "configmap", "secret", "service", "token"} <= kinds
+    assert "cm" not in kinds
+
+
+def test_a_first_word_has_the_same_commands_as_in_the_whole_tree():
+    whole = commands.command_tree()
+    for word, summary in whole.children(""):
+        part = commands.command_tree(word)
+        assert (word, summary) in part.children("")
+        assert part.children(word) == whole.children(word)
