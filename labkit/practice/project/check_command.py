@@ -16,7 +16,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
 from labkit.commands.grammar.tree import Call
 from labkit.commands.output_file import validate_output_path, write_output
-from labkit.practice.project.assessment.report import headline, html_of, totals
+from labkit.practice.project.assessment.report import by_reason, headline, html_of, totals
 from labkit.practice.project.assessment.results import Assessment, Result
 from labkit.records.labs.disk_usage import project_store
 
@@ -93,7 +93,7 @@ def _save(path: Path, html: str) -> None:
 
 
 def _summary(assessment: Assessment) -> str:
-    """Return the failures, worst first, for a reader who has only a pipeline's log."""
+    """Return all but the passes, worst first, for a reader who has only a pipeline's log."""
     lines = []
     for number, result in enumerate(assessment.with_outcome("failed"), 1):
         lines += ["", f"{number}. It {result.harm}. {result.area}, not met: {result.title}"]
@@ -101,8 +101,11 @@ def _summary(assessment: Assessment) -> str:
         lines += [f"      observed: {line}" for line in observed[:1]]
         lines += [f"      remedy: {hint}" for hint in result.hints[:1]]
         lines += [f"      where: {place}" for place in result.places]
-    for reason in dict.fromkeys(item.reason for item in assessment.with_outcome("undecided")):
+    for reason in by_reason(assessment.with_outcome("undecided")):
         lines += ["", f"Undecided: {reason}"]
+    for reason, results in by_reason(assessment.with_outcome("untested")).items():
+        more = f", and {len(results) - 1} more" if results[1:] else ""
+        lines += ["", f"Not tested: {results[0].title}{more}", f"      {reason}"]
     lines += ["", f"{headline(assessment)}. {totals(assessment)}."]
     return "".join(map(_wrapped, lines))
 

@@ -57,17 +57,21 @@ def _aims(trial: Trial) -> list[str]:
     return ["--aim", ",".join(workloads)]
 
 
-def under_load(trial: Trial, *arguments: str) -> Iterator[Verdict]:
+def under_load(trial: Trial, *arguments: str, may_not_apply: bool = False) -> Iterator[Verdict]:
     """Judge a run of `load` with the application's requests, and with these arguments."""
     try:
         ledger = ledger_of(trial)
+        requests = ledger.load_arguments()
     except NotApplicable:
-        rate = trial.app.requests.get("rate")
+        ledger, rate = None, trial.app.requests.get("rate")
         requests = ["--path", trial.app.health, *(["--rate", f"{rate:g}"] if rate else [])]
-        yield expect_passed(disturb(trial, [*arguments, *requests]))
-        return
-    load = disturb(trial, [*arguments, *ledger.load_arguments()])
-    yield from ledger.expect_counted(load)
+    load = disturb(trial, [*arguments, *requests])
+    results = load["disturbances"]
+    if may_not_apply and all(result["skipped"] for result in results):
+        reasons = {item["action"] for item in results if item["workload"] != load["service"]}
+        raise NotApplicable("; ".join(sorted(reasons)) or "the application has only one part")
+    if ledger:
+        yield from ledger.expect_counted(load)
     yield expect_passed(load)
 
 
@@ -79,14 +83,8 @@ def survives(trial: Trial) -> Iterator[Verdict]:
 
 
 def _without_each_dependency(trial: Trial, disturbance: str) -> Iterator[Verdict]:
-    verdicts = list(under_load(trial, *subject(trial), *_aims(trial), "--disturb", disturbance))
-    results = trial.loads[-1]["disturbances"]
-    if all(result["skipped"] for result in results):
-        reasons = {
-            item["action"] for item in results if item["workload"] != trial.loads[-1]["service"]
-        }
-        raise NotApplicable("; ".join(sorted(reasons)) or "the application has only one part")
-    return iter(verdicts)
+    arguments = [*subject(trial), *_aims(trial), "--disturb", disturbance]
+    return under_load(trial, *arguments, may_not_apply=True)
 
 
 @requirement("Its probes and clients outlast an outage of each dependency", added_after="0.11.0")

@@ -49,15 +49,16 @@ def html_of(assessment: Assessment) -> str:
         totals=totals(assessment),
         facts=f"Checked on {when} in {counted(minutes, 'minute')}, by labkit {__version__}",
         failures=assessment.with_outcome("failed"),
-        undecided=_by_reason(assessment.with_outcome("undecided")),
-        untested=_by_reason(assessment.with_outcome("untested")),
+        undecided=by_reason(assessment.with_outcome("undecided")),
+        untested=by_reason(assessment.with_outcome("untested")),
         gaps=list(dict.fromkeys(gap for result in assessment.results for gap in result.gaps)),
         areas=areas,
         chapters={chapter.number: chapter for chapter in chapters(course_files())},
     )
 
 
-def _by_reason(results: list[Result]) -> dict[str, list[Result]]:
+def by_reason(results: list[Result]) -> dict[str, list[Result]]:
+    """Group results that one obstacle has left undecided or untested."""
     groups: dict[str, list[Result]] = {}
     for result in results:
         groups.setdefault(result.reason, []).append(result)
