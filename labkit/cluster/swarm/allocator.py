@@ -21,6 +21,7 @@ from labkit.cluster.swarm.overlays import (
 )
 from labkit.cluster.swarm.ports import publish
 from labkit.cluster.swarm.states import TaskState
+from labkit.cluster.swarm.tasks import is_resubmitted
 
 _MAX_WRITES = 500
 
@@ -40,7 +41,7 @@ class Allocator:
     def keys(self, _view: View, update: Update) -> Iterable[str]:
         """Enqueue a pass for a changed service, a NEW task or a task with networks."""
         if update.key.startswith("services/"):
-            return ("",)
+            return () if is_resubmitted(update) else ("",)
         if not update.key.startswith("tasks/"):
             return ()
         if update.now is not None and update.now.value.status.state == TaskState.NEW:

@@ -62,6 +62,9 @@ def publish(view: View, service: Service) -> Published:
     endpoint: dict[str, Any] = {"Spec": spec or {"Mode": "vip"}}
     if ports:
         endpoint["Ports"] = ports
+    # The allocator changes these. Without them, even for a moment, the nodes would remove them.
+    if virtual_ips := service.endpoint.get("VirtualIPs"):
+        endpoint["VirtualIPs"] = virtual_ips
     return Published(endpoint, writes, tuple(taken))
 
 

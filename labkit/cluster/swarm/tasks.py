@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
-from labkit.cluster.control import Object, View, Write
+from labkit.cluster.control import Object, Update, View, Write
 from labkit.cluster.swarm.constraints import fits, parse
 from labkit.cluster.swarm.objects import EMPTY, Cluster, Node, Service, Task, TaskStatus
 from labkit.cluster.swarm.plan import Plan
@@ -119,3 +119,11 @@ def is_dirty(service: Service, task: Task, node: Node | None) -> bool:
         and node is not None
         and fits(parse(constraints_of(template)), node)
     )
+
+
+def is_resubmitted(update: Update) -> bool:
+    """Return whether a service keeps its spec, endpoint and login, as in a repeated deployment."""
+    if not update.key.startswith("services/") or update.before is None or update.now is None:
+        return False
+    old, new = update.before.value, update.now.value
+    return bool((old.spec, old.endpoint, old.login) == (new.spec, new.endpoint, new.login))

@@ -30,7 +30,7 @@ from labkit.cluster.swarm.overlay_config import OverlaySets
 from labkit.cluster.swarm.overlay_keys import epoch_of, gossip_secret, keys_of
 from labkit.cluster.swarm.overlays import ingress_network
 from labkit.cluster.swarm.states import TaskState
-from labkit.cluster.swarm.tasks import cluster_of
+from labkit.cluster.swarm.tasks import cluster_of, is_resubmitted
 from labkit.cluster.swarm.templates import Render
 from labkit.daemon.swarm import protocol
 from labkit.daemon.swarm.ca.root_rotation import roots_fingerprint, trusted_roots
@@ -164,7 +164,8 @@ class _Session:
         self.has_spoken = asyncio.Event()
         """Set when the node's stored record may need an update."""
         self.news = asyncio.Event()
-        self.news.set()
+        self.is_stale = True
+        """Whether more than `events` may have changed since the last round."""
         self.told: dict[str, Assignment] = {}
         self.files: dict[str, Any] = {}
         """The sensitive data sent: revisions for `secrets/ID` and `configs/ID`, and
@@ -177,6 +178,11 @@ class _Session:
         """The role, heartbeat period and manager list last sent."""
         self.events: deque[Json] = deque(maxlen=_EVENTS_MAX)
         """The swarm's events that a manager node has not been sent yet."""
+
+    def invalidate(self) -> None:
+        """Have the node's assignments computed again, and sent if they differ."""
+        self.is_stale = True
+        self.news.set()
 
 
 class Dispatcher:
@@ -214,6 +220,8 @@ class Dispatcher:
 
     def _changed(self, update: Update) -> None:
         self._queue_event(update)
+        if is_resubmitted(update):
+            return
         kind, _, name = update.key.partition("/")
         if kind != "tasks" or any(
             version and version.value.networks for version in (update.now, update.before)
@@ -226,7 +234,7 @@ class Dispatcher:
             for stored in (update.before, update.now):
                 session = self._sessions.get(stored.value.node_id) if stored is not None else None
                 if session is not None:
-                    session.news.set()
+                    session.invalidate()
             version = update.now or update.before
             # Peers on other nodes are affected too.
             if version is not None and version.value.networks:
@@ -236,7 +244,7 @@ class Dispatcher:
             self._update_period()
         elif kind == "nodes":
             if name in self._sessions:
-                self._sessions[name].news.set()
+                self._sessions[name].invalidate()
             if _manager_address(update.before) != _manager_address(update.now):
                 self._wake_all_sessions()
 
@@ -256,7 +264,7 @@ class Dispatcher:
 
     def _wake_all_sessions(self) -> None:
         for session in self._sessions.values():
-            session.news.set()
+            session.invalidate()
 
     # -- a session --------------------------------------------------
 
@@ -318,7 +326,7 @@ class Dispatcher:
             self._has_reports.set()
             return
         if epoch_of(self._swarm.now()) != session.epoch:
-            session.news.set()
+            session.invalidate()
         session.description = message.get("description", session.description)
         if node.state != "ready" or node.description != session.description:
             session.has_spoken.set()
@@ -351,7 +359,7 @@ class Dispatcher:
 
     async def _send_assignments(self, session: _Session) -> None:
         """Send assignments until the connection closes, which also ends the session."""
-        session.news.set()  # a restart repeats the round that failed
+        session.invalidate()  # a restart repeats the round that failed
         with contextlib.suppress(ConnectionError):
             await self._assignment_loop(session)
 
@@ -362,10 +370,14 @@ class Dispatcher:
             await session.news.wait()
             await asyncio.sleep(_BATCH_DELAY_S)
             session.news.clear()
-            await self._send_cluster_state(session)
+            is_stale, session.is_stale = session.is_stale, False
+            if is_stale:
+                await self._send_cluster_state(session)
             if events := list(session.events):
                 session.events.clear()
                 await session.conversation.send_str(protocol.text({"events": events}))
+            if not is_stale:
+                continue
             now = self._swarm.now()
             session.epoch = epoch_of(now)
             overlays = self._overlays.of(session.node_id, now)

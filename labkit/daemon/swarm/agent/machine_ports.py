@@ -39,6 +39,8 @@ async def add_port_warnings(
     write = _SERVICE_WRITE.search(request.path) if request.method == "POST" else None
     if write is None or not isinstance(response, web.Response) or response.status >= 300:
         return
+    if "rollback" not in request.query and b"publishedport" not in (await request.read()).lower():
+        return  # most services publish nothing, and so need no second request
     body = json.loads(response.text or "{}")
     ports = await _requested_ports(manager, write[1] or body["ID"])
     if warnings := await mesh.check(ports):

@@ -4,6 +4,7 @@ import pytest
 
 from labkit.base.errors import LabkitError
 from labkit.cluster.control import View
+from labkit.cluster.swarm.api.services import update_service
 from labkit.cluster.swarm.overlay_config import OverlaySets
 from labkit.cluster.swarm.overlays import attach_container, create_network, remove_network
 from labkit.cluster.swarm.states import TaskState
@@ -65,6 +66,16 @@ def test_overlay_addresses_are_allocated_and_released_with_tasks(seed):
         assert virtual not in {*everywhere, *overlay["peers"], overlay["address"]}
         assert overlay["address"] not in overlay["peers"]
         assert not local_addresses & set(overlay["peers"]), "what is here is no peer"
+
+
+@pytest.mark.parametrize("replicas", [2, 3])
+def test_an_update_never_takes_a_services_virtual_ip_away(replicas):
+    truth = run_seed([(0.0, network()), (0.1, begin(on_shop(replicas=2)))], 1).truth
+    (stored,) = truth.every("services")
+    spec = {**stored.value.spec, "Mode": {"Replicated": {"Replicas": replicas}}}
+    (write,) = update_service(truth, stored, stored.revision, spec, 9.0)
+    assert len(stored.value.endpoint["VirtualIPs"]) == 1
+    assert write.value.endpoint == stored.value.endpoint
 
 
 def test_a_task_without_a_free_address_waits_and_reports_the_reason():
