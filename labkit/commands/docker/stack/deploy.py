@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Mapping
+from functools import partial
 from shlex import quote
 from typing import TYPE_CHECKING, Any
 
@@ -80,13 +81,15 @@ def deploy(call: Call) -> None:
     _create_networks(call, stack, project)
     for section in ("secrets", "configs"):
         _deploy_secrets_or_configs(call, stack, section, getattr(project, section))
-    find, changed = id_resolver(call), []
+    find, deployed = id_resolver(call), {}
+    answers: dict[str, JsonDict | None] = {}
     for key in project.services:
         spec = service_spec(stack, key, project, find)
-        changed.append((_deploy_service(call, spec, existing.get(spec["Name"])), spec["Name"]))
+        deployed[_deploy_service(call, spec, existing.get(spec["Name"]), answers)] = spec
+    note_if_unpushed(call, *deployed.values())
     if flags.given("detach") and not flags["detach"]:
-        for identifier, name in changed:
-            converge(call, identifier, name, quiet=flags["quiet"])
+        for identifier, spec in deployed.items():
+            converge(call, identifier, spec["Name"], quiet=flags["quiet"])
 
 
 def _list_in_stack(call: Call, kind: str, stack: str) -> list[JsonDict]:
@@ -176,24 +179,26 @@ def _deploy_secrets_or_configs(
             _request(call, f"update {kind} {name}", "POST", path, query=query, json=spec)
 
 
-def _deploy_service(call: Call, spec: JsonDict, old: JsonDict | None) -> str:
+def _deploy_service(
+    call: Call, spec: JsonDict, old: JsonDict | None, answers: dict[str, JsonDict | None]
+) -> str:
     """Create the service or update the existing one, and return its ID."""
     name, resolve_policy = spec["Name"], call.flags["resolve-image"]
     container, image = spec["TaskTemplate"]["ContainerSpec"], spec["Labels"][IMAGE_LABEL]
     headers = registry_auth_header(call, image)
+    pin = partial(pin_image_digest, call, spec, quiet=True, login=headers, answers=answers)
     if old is None:
         call.surface.out(f"Creating service {name}\n")
-        pin_image_digest(call, spec, ask=resolve_policy != "never", quiet=True, login=headers)
+        pin(ask=resolve_policy != "never")
         response = _request(call, f"create service {name}", "POST", "/services/create", json=spec,
                    headers=headers)  # fmt: skip
         _print_warnings(call, response)
-        note_if_unpushed(call, spec)
         return str(response["ID"])
     call.surface.out(f"Updating service {name} (id: {old['ID']})\n")
     old_spec = old["Spec"]
     is_same = old_spec["Labels"].get(IMAGE_LABEL) == image
     if resolve_policy == "always" or (resolve_policy == "changed" and not is_same):
-        pin_image_digest(call, spec, ask=True, quiet=True, login=headers)
+        pin(ask=True)
     elif is_same:
         container["Image"] = old_spec["TaskTemplate"]["ContainerSpec"]["Image"]
     spec["TaskTemplate"]["ForceUpdate"] = old_spec["TaskTemplate"].get("ForceUpdate", 0)
@@ -205,7 +210,6 @@ def _deploy_service(call: Call, spec: JsonDict, old: JsonDict | None) -> str:
         call, f"update service {name}", "POST", path, query=query, json=spec, headers=headers
     )
     _print_warnings(call, response or {})
-    note_if_unpushed(call, spec)
     return str(old["ID"])
 
 

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, LabkitError
+from labkit.base.types import JsonDict
 from labkit.commands.docker.options.reference import parse_image_name
 from labkit.commands.docker.registry.credentials import auth_header
 from labkit.commands.unpushed_images import note_unpushed_images
@@ -28,22 +29,26 @@ def pin_image_digest(
     ask: bool,
     quiet: bool = False,
     login: Mapping[str, str] | None = None,
+    answers: dict[str, JsonDict | None] | None = None,
 ) -> None:
     """Write the image's digest and platforms into the spec, or warn if they cannot be resolved.
 
     Without `ask`, the registry is not queried and only the tag is made explicit. `quiet` suppresses
-    the warning.
+    the warning. `answers` keeps the registry's answer about each image, for further specs.
     """
     container = spec["TaskTemplate"]["ContainerSpec"]
     image = parse_image_name(container["Image"]).familiar
     container["Image"] = image
     if "@" in image or not ask:
         return
-    try:
-        distribution = call.client.request(
-            "GET", f"/distribution/{image}/json", headers=login
-        ).json()
-    except LabkitError:
+    answers = {} if answers is None else answers
+    if image not in answers:
+        try:
+            path = f"/distribution/{image}/json"
+            answers[image] = call.client.request("GET", path, headers=login).json()
+        except LabkitError:
+            answers[image] = None
+    if (distribution := answers[image]) is None:
         if not quiet:
             call.surface.err(
                 f"image {image} could not be accessed on a registry to record\n"
@@ -62,11 +67,12 @@ def pin_image_digest(
         spec["TaskTemplate"]["Placement"] = {**placement, "Platforms": platforms}
 
 
-def note_if_unpushed(call: Call, spec: Mapping[str, Any]) -> None:
-    """Say if a service that was just stored would lack its image on a real swarm."""
-    image = (spec["TaskTemplate"].get("ContainerSpec") or {}).get("Image")
-    if image and "@" not in image and call.surface.shows_advice and call.client.lab_node:
-        note_unpushed_images([image], "swarm", call.surface, call.selection)
+def note_if_unpushed(call: Call, *specs: Mapping[str, Any]) -> None:
+    """Say if services that were just stored would lack their images on a real swarm."""
+    images = {(spec["TaskTemplate"].get("ContainerSpec") or {}).get("Image") for spec in specs}
+    unpinned = [image for image in images if image and "@" not in image]
+    if unpinned and call.surface.shows_advice and call.client.lab_node:
+        note_unpushed_images(unpinned, "swarm", call.surface, call.selection)
 
 
 def display_image(image: str) -> str:

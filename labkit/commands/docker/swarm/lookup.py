@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, LabkitError
@@ -31,6 +32,7 @@ def self_id(call: Call) -> str:
 def id_resolver(call: Call) -> Find:
     """Return a function that resolves the name of a network, secret or config to its ID."""
 
+    @cache
     def find(kind: str, name: str) -> str:
         if kind == "network":
             network = call.client.request(
