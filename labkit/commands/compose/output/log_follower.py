@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from labkit.base.errors import LabkitError
 from labkit.commands.compose import labels
-from labkit.commands.docker.container.logs import timestamp
+from labkit.commands.docker.container.logs import joined, timestamp
 
 if TYPE_CHECKING:
-    from labkit.client import Client
+    from labkit.client import Client, StreamResponse
     from labkit.commands.compose.output.log_printer import LogPrinter
     from labkit.commands.compose.planning.plan import Container
 
@@ -86,12 +86,30 @@ class LogFollower:
         self._read(container.id, self.shown(container.name), stream, chunks)
 
     def logs(self, container: str, name: str, query: Mapping[str, Any]) -> None:
-        """Read a container's log, and follow it if `query` has `follow`."""
-        tty = self._has_tty(container)
+        """Start following a container's log."""
+        self._read(container, self.shown(name), *self._open_log(container, query))
+
+    def print_log(self, container: str, name: str, query: Mapping[str, Any]) -> None:
+        """Print the log that a container has so far. That needs no thread."""
+        stream, chunks = self._open_log(container, query)
+        name = self.shown(name)
+        with stream, contextlib.suppress(HTTPException, ConnectionResetError):  # the engine is gone
+            for kind, data in joined(chunks):
+                self.printer.feed(name, kind, data)
+        self.printer.end(name)
+
+    def _open_log(
+        self, container: str, query: Mapping[str, Any]
+    ) -> tuple[StreamResponse, Iterable[tuple[int, bytes]]]:
         params = {"stdout": True, "stderr": True, **query}
-        stream = self.client.open("GET", f"/containers/{container}/logs", query=params)
-        chunks = ((1, data) for data in stream.chunks()) if tty else stream.frames()
-        self._read(container, self.shown(name), stream, chunks)
+        with contextlib.ExitStack() as on_error:
+            stream = self.client.open("GET", f"/containers/{container}/logs", query=params)
+            on_error.callback(stream.close)
+            # Before API 1.42, the type is the same with and without a terminal.
+            is_framed = "multiplexed" in stream.headers.get("Content-Type", "")
+            tty = not is_framed and self._has_tty(container)
+            on_error.pop_all()
+        return stream, ((1, data) for data in stream.chunks()) if tty else stream.frames()
 
     def _has_tty(self, container: str) -> bool:
         details = self.client.json("GET", f"/containers/{container}/json")

@@ -66,7 +66,7 @@ class LogPrinter:
             write = self._surface.out_bytes
             if self._separate_stderr and kind == _STDERR:
                 write = self._surface.err_bytes
-            write(b"".join(prefix + line + b"\n" for line in lines))
+            write(prefix + (b"\n" + prefix).join(lines) + b"\n")
 
     def end(self, name: str) -> None:
         """Flush a container's unfinished lines at the end of its output."""

@@ -41,9 +41,7 @@ def logs(call: ComposeCall) -> int:
                 pass
             return 0
         for container in containers:  # without --follow, print the logs one after another
-            follower.logs(container.id, container.name, query)
-            for _ in follower.run():
-                pass
+            follower.print_log(container.id, container.name, query)
     finally:
         follower.close()
     return 0

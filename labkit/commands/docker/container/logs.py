@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
+from itertools import groupby
+from operator import itemgetter
 from typing import TYPE_CHECKING
 
 from labkit.base.dockerapi.quantities import parse_duration_ns
@@ -17,6 +19,7 @@ if TYPE_CHECKING:
     from labkit.commands.surface import Surface
 
 
+_JOINED_BYTES = 1 << 16
 _TIME_FORMATS = (
     "%Y-%m-%dT%H:%M:%S",
     "%Y-%m-%dT%H:%M",
@@ -85,6 +88,22 @@ def logs(call: Call) -> None:
     }
     with call.client.open("GET", f"/containers/{container['Id']}/logs", query=query) as response:
         write_lines(response, call.surface, tty=bool((container.get("Config") or {}).get("Tty")))
+
+
+def joined(frames: Iterable[tuple[int, bytes]]) -> Iterator[tuple[int, bytes]]:
+    """Join the consecutive frames of each channel, in a log that is not followed.
+
+    A frame is one line, and a write to a terminal or a cell costs more than reading many.
+    """
+    for channel, group in groupby(frames, key=itemgetter(0)):
+        buffer = bytearray()
+        for _, data in group:
+            buffer += data
+            if len(buffer) >= _JOINED_BYTES:
+                yield channel, bytes(buffer)
+                buffer.clear()
+        if buffer:
+            yield channel, bytes(buffer)
 
 
 def write_lines(

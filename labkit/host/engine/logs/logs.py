@@ -136,10 +136,10 @@ class Logs:
                 # are missed.
                 has_exited = not container.state.is_live
                 log_changed.clear()
-                chunk = await asyncio.to_thread(_next_chunk, reader, render)
-                if chunk is not None:
-                    if chunk:
-                        yield chunk
+                chunk, is_at_end = await asyncio.to_thread(_next_chunk, reader, render)
+                if chunk:
+                    yield chunk
+                if not is_at_end or render.ended:
                     continue
                 if not follow or has_exited:
                     break
@@ -270,10 +270,14 @@ def _offset_of_time(lines: bytes, at_ns: int) -> int:
     return offset
 
 
-def _next_chunk(reader: LogFiles, render: _Renderer) -> bytes | None:
-    """Return the rendered next lines, or None if there are none yet."""
+def _next_chunk(reader: LogFiles, render: _Renderer) -> tuple[bytes, bool]:
+    """Return the rendered next lines, and whether they are the last so far.
+
+    It reads twice, so that a short log needs no further turn in a thread to find its end.
+    """
     lines = reader.read()
-    return render(lines) if lines else None
+    more = lines and reader.read()
+    return render(lines + more) if lines else b"", not more
 
 
 async def _wait_for_change(

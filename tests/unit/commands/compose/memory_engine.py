@@ -42,10 +42,11 @@ def digest(text):
 class Pipe:
     """The client's end of a stream, with the methods of a socket and of an HTTP response."""
 
-    status, headers = 200, None
+    status = 200
 
     def __init__(self, *chunks, is_open=False):
         self.sock = self
+        self.headers = {}
         self.is_closed = False
         self._chunks = queue.SimpleQueue()
         self._handled = threading.Event()

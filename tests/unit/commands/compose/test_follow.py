@@ -18,6 +18,10 @@ class Flood:
         self.said = 0
         self.is_over = False
 
+    @property
+    def headers(self) -> dict[str, str]:
+        return {"Content-Type": "application/vnd.docker.multiplexed-stream"}
+
     def json(self, *_: Any) -> dict[str, Any]:
         return {}
 
