@@ -20,6 +20,8 @@ _SCRIPT = """set -f; for _ in $(seq {count}); do
 if page=$(exec wget -qO- {arguments} 2>&1); then
 case $page in *{text}*) echo answered; continue; esac; page="another page: $page";
 fi; echo failed $page | cut -c -200; done""".replace("\n", " ")
+# Finding the client and starting a command in it costs more than a batch, so one runs several.
+_REPEAT = 'for _ in $(seq {count}); do "$@" || exit; done'
 
 
 def expect_no_failures(
@@ -54,14 +56,15 @@ def expect_available(
     script = _SCRIPT.format(count=_BATCH, arguments=arguments, text=shlex.quote(text))
     answered = 0
     failures: Counter[str] = Counter()
-    for _ in range(REQUESTS // _BATCH):
+    batch = ["timeout", str(_BATCH_TIMEOUT_S), "sh", "-c", script]
+    for batches in (1, REQUESTS // _BATCH - 1):
         with recording():
-            result = shell(["timeout", str(_BATCH_TIMEOUT_S), "sh", "-c", script])
+            result = shell(["sh", "-c", _REPEAT.format(count=batches), "sh", *batch])
         lines = result.stdout.splitlines()
         reasons = [line.partition(" ")[2] for line in lines if line.startswith("failed")]
         answered += lines.count("answered")
         failures.update(reason or "no response" for reason in reasons)
-        if lines.count("answered") + len(reasons) < _BATCH:
+        if lines.count("answered") + len(reasons) < batches * _BATCH:
             has_timed_out = result.exit_code in (124, 143)  # from coreutils, and from BusyBox
             failures["it timed out" if has_timed_out else result.output.strip()[-200:]] += 1
             break

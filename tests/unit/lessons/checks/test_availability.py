@@ -14,6 +14,7 @@ from labkit.checks import ExecResult, expect_available, expect_no_failures
         ("true", "0 of 30 requests failed"),
         ("[ $n != 30 ] || { echo 500 >&2; exit 1; }", "1 of 30 requests failed: 500"),
         ("[ $((n % 2)) = 1 ] || exec echo '*'", "15 of 30 requests failed: another page: *"),
+        ("[ $n != 12 ] || kill $PPID", "1 of 12 requests failed: it timed out"),
         ("exit 1", "5 of 5 requests failed: no response"),
     ],
 )
