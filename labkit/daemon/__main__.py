@@ -35,6 +35,9 @@ if TYPE_CHECKING:
 
     from labkit.daemon.common.options import Options
 
+_ALLOCATIONS_PER_COLLECTION = 10_000
+"""With Python's 700, one large response is scanned many times before it is sent."""
+
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run the daemon until it is stopped, and return the process's exit code.
@@ -185,6 +188,7 @@ def _serve(
         # Objects created by the imports live as long as the daemon: exclude them from collection.
         gc.collect()
         gc.freeze()
+        gc.set_threshold(_ALLOCATIONS_PER_COLLECTION)
         gc.enable()
         return serve(paths, machine, early_ping, listeners)
     except LabkitError as error:

@@ -42,6 +42,7 @@ def main() -> int:
     name, pipe = sys.argv[1], int(sys.argv[2])
     paths = LabPaths.from_environment()  # noqa: TID251 - an entrance
     enable_bytecode_cache(paths.own.home)
+    gc.set_threshold(*_GENERATIONS)
     import_aiohttp()
     folder = ClusterDirectory(paths, name)
     if sys.argv[3:]:
@@ -97,7 +98,6 @@ async def _run(folder: ClusterDirectory, lock: int, ready: Callable[[], None]) -
         gc.collect()
         # Later collections skip what was loaded at startup.
         gc.freeze()
-        gc.set_threshold(*_GENERATIONS)
         ready()
 
     context = Context(folder, record["options"], settled)

@@ -19,6 +19,7 @@ from collections import deque
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass
+from functools import lru_cache
 from pathlib import Path
 
 from labkit.base.network.socket_probe import read_connecting
@@ -28,6 +29,7 @@ from labkit.host.network.dns.server import ADDRESS
 
 _ENTRIES_MAX, _BURST, _SNAP_BYTES = 128, 256, 1024
 _EXEC_S = 15
+_DNS_ID_BYTES = 2
 _CLIENT_PORTS = {
     "5432": {"pg_isready", "psql"},
     "6379": {"redis-cli", "valkey-cli"},
@@ -153,12 +155,14 @@ class OutboundLog:
     def _is_from_exec(self, host: str, port: int) -> bool:
         name = self._names.get(host, host)
         is_loopback = host in ("127.0.0.1", "::1")
-        for started_s, tokens in self._execs:
+        for started_s, tokens in reversed(self._execs):
+            if time.time() - started_s >= _EXEC_S:
+                break
             names = [token for token in tokens if token[0].isalpha()]
             is_named = any(f"{name}.".startswith(f"{prefix}.") for prefix in names)
             is_named |= host in tokens or (is_loopback and "localhost" in tokens)
             has_port = not is_loopback or port == 80 or str(port) in tokens
-            if is_named and has_port and time.time() - started_s < _EXEC_S:
+            if is_named and has_port:
                 return True
         return False
 
@@ -204,9 +208,7 @@ class OutboundLog:
                     self._add(str(ipaddress.ip_address(peer)), port, has_succeeded=not is_outgoing)
 
     def _add_lookup(self, data: bytes, *, is_query: bool) -> None:
-        message = wire.decode(data)
-        name, kind = message.questions[0]
-        addresses = [record.text for record in message.answers if record.kind == wire.A]
+        name, kind, addresses = _read_lookup(data[_DNS_ID_BYTES:])
         if kind == wire.A and (is_query or addresses):
             self._add(name.lower(), 0, has_succeeded=not is_query)
             self._names |= dict.fromkeys(addresses, name.lower())
@@ -232,6 +234,14 @@ class OutboundLog:
             {"host": host, "port": port, "name": self._names.get(host, ""), **asdict(entry)}
             for (host, port), entry in self._entries.items()
         ]
+
+
+@lru_cache(maxsize=64)
+def _read_lookup(without_id: bytes) -> tuple[str, int, tuple[str, ...]]:
+    """Return a DNS message's name, type and IPv4 addresses. A client repeats the same few."""
+    message = wire.decode(bytes(_DNS_ID_BYTES) + without_id)
+    name, kind = message.questions[0]
+    return name, kind, tuple(record.text for record in message.answers if record.kind == wire.A)
 
 
 def _implied_destination(tokens: set[str]) -> set[str]:

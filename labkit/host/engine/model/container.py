@@ -164,6 +164,8 @@ class Container:
     keep: bool = False
     """Set during a restart, when AutoRemove must not act."""
     root: RootSpec | None = None
+    graph_driver: dict[str, Any] | None = None
+    """The directories of its layers as `inspect` shows them, once read. They never change."""
     unmounting: asyncio.Task[None] | None = None
     """The task that unmounts the previous run's mounts; a new start must wait for it."""
     exited: asyncio.Event = field(default_factory=asyncio.Event)

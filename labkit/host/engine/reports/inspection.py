@@ -161,10 +161,13 @@ class ContainerInspector:
         return details
 
     async def _graph_driver(self, container: Container) -> JsonDict:
-        try:
-            return await asyncio.to_thread(self._snapshots.graph_driver, container.id)
-        except LabkitError:
-            return {"Name": "overlay2", "Data": None}
+        if container.graph_driver is None:
+            try:
+                driver = await asyncio.to_thread(self._snapshots.graph_driver, container.id)
+            except LabkitError:
+                return {"Name": "overlay2", "Data": None}
+            container.graph_driver = driver
+        return container.graph_driver
 
     async def sizes(self, container: Container) -> tuple[int, int]:
         """Return the size in bytes of the writable layer, and of that layer plus the image."""

@@ -247,13 +247,13 @@ class _ContainerFilter:
         # Docker's names start with a slash, so scripts filter with both `^web$` and `^/web$`.
         names = (container.name, f"/{container.name}")
         return (
-            self._is_task in (None, "com.docker.swarm.task" in labels)
+            matches_labels(filters.get("label", ()), labels)  # the usual filter comes first
+            and self._is_task in (None, "com.docker.swarm.task" in labels)
             and self._is_in_period(definition.created_ns)
             and (self._ancestors is None or definition.image_id in self._ancestors)
             and (not self._exited or (state.status == "exited" and state.exit_code in self._exited))
             and container.id.startswith(tuple(filters.get("id") or ("",)))
             and matches_pattern(filters.get("name", ()), names)
-            and matches_labels(filters.get("label", ()), labels)
             and self._matches_exact_filters(container)
             and _ports_match(filters.get("expose", ()), container.config.exposed_ports or ())
             and _ports_match(filters.get("publish", ()), self._published(container))
