@@ -2,9 +2,13 @@
 
     python -m tests.bench.bench_grading [--count 100] [--only nbgrader,growth,handin]
     python -m tests.bench.bench_grading --only mixed [--count 6] [--against OTHER/bin/python]
+    python -m tests.bench.bench_grading --only replay [--exercises 09,12] [--against …]
 
 Both grade one notebook at a time. `mixed` grades right and wrong answers to exercise 26 with the
-default options, also with another installation. Prints seconds and ratios; asserts no time.
+default options, also with another installation. `replay` hands in each exercise's model solution,
+and grades it as a class of one and of `--count`; their difference is one more replay. It needs
+perf(1), which also counts the processes that end with their sandbox. Prints seconds and ratios;
+asserts no time.
 """
 
 from __future__ import annotations
@@ -19,6 +23,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -32,6 +37,18 @@ def total(world):
     return expect(world.answer("sum") == 5, expected=5, found=world.answer("sum"))
 """
 RECORD = "from labkit import answer\nanswer('sum', total)\nassert total == 5"
+PREPARE = """
+import pathlib, sys
+from labkit.client.selection import Selection
+from labkit.client.storage import shrinking_grader_store
+from labkit.grading.runner import open_grader
+from labkit.grading.self_check import prepare_grader
+from labkit.lessons.checks.exercise import Exercise
+
+user, exercise = Selection.from_environment(), Exercise.load(pathlib.Path(sys.argv[1]))
+with shrinking_grader_store(user.paths), open_grader(exercise, user) as grader:
+    prepare_grader(grader, print)
+"""
 SHIPPING = Path(__file__).parents[2] / "exercises/26-shipping"
 ANSWERS = {
     "right": ("name: office", "name: office  # the only one"),
@@ -174,10 +191,89 @@ def mixed(course: Path, count: int, against: str | None) -> None:
         print(f"{usage.seconds / other.seconds:.2f} x the time; same marks: {marks == other_marks}")
 
 
+class Installation:
+    """A labkit with a home of its own, which counts the CPU time of its commands' process trees."""
+
+    def __init__(self, python: str, directory: Path) -> None:
+        self._python, self._directory = python, directory
+        self._env = {**os.environ, "LABKIT_HOME": f"{directory}/home"}
+        self._env["LABKIT_RUN"] = f"{directory}/run"
+        where = self._output(python, "-P", "-c", "import labkit; print(labkit.__path__[0])")
+        self._exercises = Path(where.strip()).with_name("exercises")
+
+    def _output(self, *command: object) -> str:
+        self._directory.mkdir(exist_ok=True)
+        argv = list(map(str, command))
+        return subprocess.check_output(argv, cwd=self._directory, env=self._env, text=True)
+
+    def labkit(self, *args: object) -> tuple[str, float]:
+        """Return a command's output and CPU seconds."""
+        counts = self._directory / "perf.csv"
+        perf = ["perf", "stat", "-x,", "-e", "task-clock", "-o", counts]
+        output = self._output(*perf, self._python, "-P", "-m", "labkit.cli", *args)
+        return output, float(counts.read_text().splitlines()[-1].split(",")[0]) / 1000
+
+    def _solution(self, number: str, directory: str) -> tuple[Path, Path]:
+        exercise = next(self._exercises.glob(f"{number}*"))
+        path = self._directory / directory / f"{exercise.name}.ipynb"
+        path.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(exercise / "solution.ipynb", path)
+        return exercise, path
+
+    def prepare(self, number: str) -> None:
+        """Fetch an exercise's images, and leave them as an earlier Hand in does."""
+        self._output(self._python, "-P", "-c", PREPARE, next(self._exercises.glob(f"{number}*")))
+
+    def hand_in(self, number: str) -> tuple[object, float]:
+        """Return the mark and the CPU seconds of Hand in, with the lab stopped."""
+        exercise, path = self._solution(number, f"student-{number}")
+        output, cpu_s = self.labkit("handin", "--json", "--exercise", exercise, path)
+        return json.loads(output)["score"], cpu_s
+
+    def grade(self, number: str, count: int) -> tuple[object, float, float]:
+        """Return a class's points, its CPU seconds, and the seconds until its first result."""
+        name = f"class-{number}-{count}"
+        for student in range(count):
+            exercise, _ = self._solution(number, f"{name}/s{student}")
+        out, start = self._directory / f"{name}-out", time.time()
+        _, cpu_s = self.labkit("grade", exercise, "--submissions", name, "--out", out)
+        first_s = min(path.stat().st_mtime for path in out.glob("notebooks/*.ipynb")) - start
+        return points(out / "grades.csv") / count, cpu_s, first_s
+
+
+def _replay_figures(side: Installation, number: str, count: int) -> tuple[object, dict[str, float]]:
+    side.prepare(number)
+    mark, hand_in_cpu_s = side.hand_in(number)
+    _, one_cpu_s, _ = side.grade(number, 1)
+    class_mark, class_cpu_s, first_s = side.grade(number, count)
+    return (mark, class_mark), {
+        "Hand in, CPU": hand_in_cpu_s,
+        "a class of 1, CPU": one_cpu_s,
+        f"a class of {count}, CPU": class_cpu_s,
+        "one more replay, CPU": (class_cpu_s - one_cpu_s) / (count - 1),
+        "the first result, elapsed": first_s,
+    }
+
+
+def replay(course: Path, count: int, against: str | None, exercises: str) -> None:
+    pythons = filter(None, (sys.executable, against))
+    sides = [Installation(python, course / str(n)) for n, python in enumerate(pythons)]
+    every = sorted(path.parent.name for path in SHIPPING.parent.glob("*/solution.ipynb"))
+    for number in exercises.split(",") if exercises else every:
+        with ThreadPoolExecutor() as pool:  # at once, so that both meet the same other load
+            outcomes = list(pool.map(partial(_replay_figures, number=number, count=count), sides))
+        print(f"exercise {number}; marks: {[marks for marks, _ in outcomes]}")
+        for title in outcomes[0][1]:
+            seconds, *other = (figures[title] for _, figures in outcomes)
+            compared = f"{other[0]:8.1f} s {seconds / other[0]:6.2f} x" if other else ""
+            print(f"  {title:28}{seconds:8.1f} s{compared}", flush=True)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--count", type=int)
     parser.add_argument("--against")
+    parser.add_argument("--exercises", default="", help="the numbers for `replay`; by default, all")
     parser.add_argument("--only", default="nbgrader,growth,handin")
     options = parser.parse_args()
     for name, run, count in (
@@ -185,6 +281,7 @@ def main() -> None:
         ("growth", growth, 100),
         ("handin", hand_in, 2),
         ("mixed", partial(mixed, against=options.against), len(ANSWERS)),
+        ("replay", partial(replay, against=options.against, exercises=options.exercises), 3),
     ):
         if name in options.only.split(","):
             with tempfile.TemporaryDirectory(prefix="bench-grading-") as directory:
