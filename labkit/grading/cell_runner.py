@@ -1,4 +1,4 @@
-"""The execution of papermill's cells in a sandbox's kernel."""
+"""The execution of a notebook's cells in a sandbox's kernel, which papermill records."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import contextlib
 import logging
 import sys
 import warnings
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cache
 from typing import Any, Protocol
@@ -37,10 +37,27 @@ class ExecutionJournal:
     dropped_bytes: dict[int, int] = field(default_factory=dict)
     outcomes: list[tuple[int, CellOutcome]] = field(default_factory=list)
 
+    def run(self, sources: Sequence[str], run_cell: Callable[[int], CellOutcome]) -> None:
+        """Run and record each cell that has code, by its index. A failed cell does not end this."""
+        code = [index for index, source in enumerate(sources) if source.strip()]
+        for position, index in enumerate(code):
+            report_progress(f"running cell {position + 1} of {len(code)}")
+            outcome = run_cell(index)
+            self.outcomes.append((index, outcome))
+            if outcome.dropped_bytes:
+                self.dropped_bytes[index] = outcome.dropped_bytes
+            if outcome.ending:
+                self.ending, self.ended_at = outcome.ending, index
+                self.unrun = len(code) - position - 1
+                break
+            if outcome.is_interrupted:
+                self.interrupted.append(index)
+        report_progress("judging the result")
+
 
 @dataclass
 class CellRunner:
-    """One run of the cells of papermill's execution `manager`. A failed cell does not end it."""
+    """One run of the cells of papermill's execution `manager`."""
 
     manager: Any
     session: _Session
@@ -50,40 +67,24 @@ class CellRunner:
     """papermill's `log_output`, `stdout_file` and `stderr_file`."""
 
     def run(self) -> None:
-        cells = self.manager.nb.cells
-        code = [
-            i for i, cell in enumerate(cells) if cell.cell_type == "code" and cell.source.strip()
-        ]
-        for position, index in enumerate(code):
-            report_progress(f"running cell {position + 1} of {len(code)}")
-            self.manager.cell_start(cells[index], index)
-            try:
-                goes_on = self._run_cell(cells[index], index)
-            finally:
-                self.manager.cell_complete(cells[index], cell_index=index)
-            if not goes_on:
-                self.journal.unrun = len(code) - position - 1
-                break
-        report_progress("judging the result")
+        sources = [c.source if c.cell_type == "code" else "" for c in self.manager.nb.cells]
+        self.journal.run(sources, self._run_cell)
 
-    def _run_cell(self, cell: Any, index: int) -> bool:
+    def _run_cell(self, index: int) -> CellOutcome:
         import nbformat
 
-        outcome = self.session.run(cell.source, self.cell_s)
-        cell.outputs = [nbformat.from_dict(output) for output in outcome.outputs]
-        cell.execution_count = outcome.count
-        _forward_outputs(outcome.outputs, self.output_options)
-        self.journal.outcomes.append((index, outcome))
-        if outcome.dropped_bytes:
-            self.journal.dropped_bytes[index] = outcome.dropped_bytes
-        if outcome.ending:
-            self.journal.ending, self.journal.ended_at = outcome.ending, index
-            if outcome.ending != "left":
+        cell = self.manager.nb.cells[index]
+        self.manager.cell_start(cell, index)
+        try:
+            outcome = self.session.run(cell.source, self.cell_s)
+            cell.outputs = [nbformat.from_dict(output) for output in outcome.outputs]
+            cell.execution_count = outcome.count
+            _forward_outputs(outcome.outputs, self.output_options)
+            if outcome.ending not in ("", "left"):
                 self.manager.cell_exception(cell, cell_index=index)
-            return False
-        if outcome.is_interrupted:
-            self.journal.interrupted.append(index)
-        return True
+        finally:
+            self.manager.cell_complete(cell, cell_index=index)
+        return outcome
 
 
 def _forward_outputs(outputs: list[dict[str, Any]], options: dict[str, Any]) -> None:
@@ -133,9 +134,23 @@ def _without_iri_parsers() -> Iterator[None]:
 
 
 def execute_cells(
-    session: _Session, notebook: Notebook, seed: int, cell_s: float, save: Callable[[str], None]
+    session: _Session, notebook: Notebook, seed: int, cell_s: float
 ) -> ExecutionJournal:
-    """Run a notebook's cells in a session, and pass the executed notebook's text to `save`."""
+    """Run the same cells as `record_execution`, if nobody will read the executed notebook.
+
+    Importing papermill and nbformat would take a tenth of Hand in's processor time.
+    """
+    sources = [cell.source if cell.is_code else "" for cell in notebook.cells]
+    sources.insert(seed_position(notebook), f"# Parameters\nseed = {seed}\n")
+    journal = ExecutionJournal()
+    journal.run(sources, lambda index: session.run(sources[index], cell_s))
+    return journal
+
+
+def record_execution(
+    session: _Session, notebook: Notebook, seed: int, cell_s: float
+) -> tuple[ExecutionJournal, str]:
+    """Run a notebook's cells in a session. Return the journal and the executed notebook's text."""
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")
         engine_name = session_engine()
@@ -162,18 +177,17 @@ def execute_cells(
             cell_s=cell_s,
             documents=documents,
         )
-    save(nbformat.writes(documents[0]))
-    return journal
+    return journal, nbformat.writes(documents[0])
+
+
+def seed_position(notebook: Notebook) -> int:
+    """Return the index of the cell that papermill inserts: after `parameters`, or at the top."""
+    return next((n for n, cell in enumerate(notebook.cells, 1) if "parameters" in cell.tags), 0)
 
 
 def cell_number(notebook: Notebook, index: int) -> int:
-    """Return the student's cell number (from 1) for papermill's cell `index`.
-
-    papermill inserts one cell: after the one tagged `parameters`, or at the top.
-    """
-    tagged = [n for n, cell in enumerate(notebook.cells) if "parameters" in cell.tags]
-    inserted = tagged[0] + 1 if tagged else 0
-    return index + (0 if index >= inserted else 1)
+    """Return the student's cell number (from 1) for papermill's cell `index`."""
+    return index + (0 if index >= seed_position(notebook) else 1)
 
 
 def _clean_document(notebook: Notebook) -> Any:

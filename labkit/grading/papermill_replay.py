@@ -19,7 +19,7 @@ from papermill.exceptions import PapermillExecutionError
 
 from labkit.base.errors import InvalidParameter
 from labkit.client.selection import Selection
-from labkit.grading.cell_runner import CellRunner, ExecutionJournal
+from labkit.grading.cell_runner import CellRunner, ExecutionJournal, seed_position
 from labkit.grading.replay.receipts import visible_score
 from labkit.grading.replay.session import ReplaySession
 from labkit.grading.reports.result import Result
@@ -150,8 +150,8 @@ class _KernelRun:
             nodes.append(node)
         if f"seed = {seed}" not in parameters:
             parameters.append(f"seed = {seed}")
-        position = next((n for n, node in enumerate(nodes, 1) if "parameters" in _tags(node)), 0)
-        nodes.insert(position, _new_node(Cell("code", "\n".join(parameters), tags=(_INJECTED,))))
+        injected = Cell("code", "\n".join(parameters), tags=(_INJECTED,))
+        nodes.insert(seed_position(notebook), _new_node(injected))
         for node in nodes if self.options["report_mode"] else ():
             if node.cell_type == "code":  # papermill has hidden only the cells that it was given
                 node.metadata.setdefault("jupyter", {})["source_hidden"] = True

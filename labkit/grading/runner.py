@@ -15,13 +15,18 @@ import time
 import warnings
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
-from functools import partial
 from pathlib import Path
 
 from labkit.base.errors import LabkitError, Unavailable
 from labkit.base.files.stored_file import replace_file
 from labkit.client.selection import Selection
-from labkit.grading.cell_runner import ExecutionJournal, cell_number, execute_cells, session_engine
+from labkit.grading.cell_runner import (
+    ExecutionJournal,
+    cell_number,
+    execute_cells,
+    record_execution,
+    session_engine,
+)
 from labkit.grading.findings import (
     check_doubts,
     missing_images,
@@ -130,6 +135,8 @@ class Grader:
     provenance: Provenance = field(default_factory=Provenance)
     time_factor: int = 1
     """How many times the notebook's time limit a replay may take."""
+    await_self_check: Callable[[], None] = lambda: None
+    """Blocks a replay that has overtaken the self-check (`head_start`). Raises Cancelled."""
     _maximum: float = field(init=False, default=0.0)
 
     def __post_init__(self) -> None:
@@ -328,7 +335,8 @@ class Grader:
         return written_solutions(self.exercise)
 
     def warm_up(self) -> None:
-        """Import papermill in advance, so that the first notebook does not wait for it."""
+        """Import in advance what the replays of a class need, in their sandboxes and here."""
+        self.factory.warm_up()
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")
             session_engine()
@@ -408,6 +416,7 @@ class Grader:
         with contextlib.suppress(LabkitError):  # an exercise may have no daemon
             if errors and lab.clients(_OBSERVE_TIMEOUT_S)[1].get("/v1/internal-errors"):
                 return f"the lab's daemon had an internal error, and cell {min(errors)} failed"
+        self.await_self_check()
         return setup_problem(failures, self.intended_failures.get(folder))
 
     def _judge(self, lab: BaseLab, notebook: Notebook, seed: int) -> Judge:
@@ -432,8 +441,7 @@ class Grader:
 
     def _save_executed(self, student: str, text: str) -> None:
         """Write an executed notebook in one step, so that a killed grader leaves no part of it."""
-        if self.executed is None:
-            return
+        assert self.executed is not None
         path = self.executed / f"{slug(student)}.ipynb"
         if self.products is None:
             replace_file(path, text, mode=0o600)
@@ -455,6 +463,7 @@ class _Replay:
     _lab: BaseLab = field(init=False)
     _judge: Judge = field(init=False)
     _journal: ExecutionJournal = field(init=False)
+    _executed: str = ""
 
     def run(self) -> RunEvidence:
         """Take the steps, fill in `result`, and return the facts about this run."""
@@ -468,6 +477,9 @@ class _Replay:
                 self.evidence.problem = self.evidence.problem or error.message
         self._stop_if_cancelled()
         self.result.seconds = round(time.monotonic() - start, 2)
+        self.grader.await_self_check()
+        if self._executed:
+            self.grader._save_executed(self.result.student, self._executed)
         self._decide_mark()
         return self.evidence
 
@@ -512,12 +524,13 @@ class _Replay:
             grader.after_cell,
             dict(grader.pauses),
         )
-        seed = grader.seed_for(notebook)
-        if grader.execute is None:
-            save = partial(grader._save_executed, self.result.student)
-            self._journal = execute_cells(session, notebook, seed, grader.limits.cell_s, save)
-        else:
+        seed, cell_s = grader.seed_for(notebook), grader.limits.cell_s
+        if grader.execute is not None:
             self._journal = grader.execute(session, notebook, seed)
+        elif grader.executed is None:
+            self._journal = execute_cells(session, notebook, seed, cell_s)
+        else:
+            self._journal, self._executed = record_execution(session, notebook, seed, cell_s)
 
     def _pasted_ids(self) -> IdTranslator:
         given = [cell.source for cell in self.grader.exercise.notebook.code]

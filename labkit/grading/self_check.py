@@ -7,7 +7,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
 from dataclasses import dataclass, field
@@ -99,14 +99,16 @@ def _fill_store(
         lab.wait_ready()
         taken = _read_taken(factory)
         names = [parse(name).familiar for name in exercise.images]
-        missing = [name for name in names if not _stored_id(lab, name) and not _id_of(own, name)]
+        own_ids = _own_ids(own, names)
+        missing = [name for name in names if name not in own_ids and not _stored_id(lab, name)]
         if not has_registry():
             # The sandbox builds a stand-in itself, unless that needs a download of packages.
             missing = [name for name in missing if not _build_stand_in(lab, name, say)]
         if problems := download_images(missing, own, say):
             return problems
+        own_ids |= _own_ids(own, missing)
         for name in names:
-            own_id, stored_id = _id_of(own, name), _stored_id(lab, name)
+            own_id, stored_id = own_ids.get(name), _stored_id(lab, name)
             if stored_id and own_id in (None, stored_id):
                 continue
             say(f"preparing the image {name}")
@@ -154,17 +156,20 @@ def _stored_id(lab: BaseLab, name: str) -> str | None:
     return image_ids(lab.world(), [name]).get(name)
 
 
-def _id_of(own: Client, name: str) -> str | None:
-    """Return an image's ID in the user's own lab, running or not, or None if it has none."""
-    try:
-        return str(own.json("GET", f"/images/{name}/json")["Id"])
-    except Unavailable:
-        if not own.selection.paths.host_data("default").is_dir():
-            return None
-        process = _read_stored_image(own, "id", name, subprocess.PIPE)
-        return process.stdout.decode().strip() or None
-    except LabkitError:
-        return None
+def _own_ids(own: Client, names: Sequence[str]) -> dict[str, str]:
+    """Return the IDs of those of the images that the user's own lab has, running or not."""
+    ids: dict[str, str] = {}
+    for name in names:
+        try:
+            ids[name] = own.json("GET", f"/images/{name}/json")["Id"]
+        except Unavailable:
+            if not own.selection.paths.host_data("default").is_dir():
+                return {}
+            output = _read_stored_images(own, "ids", names, subprocess.PIPE).stdout.decode()
+            return dict(line.split() for line in output.splitlines())
+        except LabkitError:
+            continue
+    return ids
 
 
 def _take(lab: BaseLab, name: str, own: Client) -> bool:
@@ -173,17 +178,17 @@ def _take(lab: BaseLab, name: str, own: Client) -> bool:
         return lab.take(name, own)
     except Unavailable:
         with tempfile.TemporaryFile() as archive:
-            process = _read_stored_image(own, "archive", name, archive.fileno())
+            process = _read_stored_images(own, "archive", [name], archive.fileno())
             archive.seek(0)
             chunks = iter(lambda: archive.read(1 << 20), b"")
             return not process.returncode and lab.load(chunks, own.selection.paths)
 
 
-def _read_stored_image(
-    own: Client, output: str, name: str, stdout: int
+def _read_stored_images(
+    own: Client, output: str, names: Sequence[str], stdout: int
 ) -> subprocess.CompletedProcess[bytes]:
     return subprocess.run(
-        [*_STORED_IMAGE, output, name],
+        [*_STORED_IMAGE, output, *names],
         env=own.selection.environment(),
         stdout=stdout,
         stderr=subprocess.DEVNULL,
@@ -192,9 +197,17 @@ def _read_stored_image(
 
 
 def run_self_check(
-    grader: Grader, *, jobs: int, count: int, say: Callable[[str], None]
+    grader: Grader,
+    *,
+    jobs: int,
+    count: int,
+    say: Callable[[str], None],
+    meanwhile: Callable[[], None] = lambda: None,
 ) -> SelfCheck:
-    """Run the reference solution (must reach 100 %) and the untouched exercise (must get 0 %)."""
+    """Run the reference solution (must reach 100 %) and the untouched exercise (must get 0 %).
+
+    `meanwhile` starts other replays beside them.
+    """
     exercise, self_check = grader.exercise, SelfCheck()
     factory = grader.factory
     if unknown := sorted(set(exercise.needs) - KNOWN_NEEDS):
@@ -222,14 +235,15 @@ def run_self_check(
             "its submissions are not gradable here"
         )
         return self_check
+    grader.warm_up()
     self_check.problems += prepare_images(exercise, factory, say)
     if self_check.problems:
         return self_check
-    grader.warm_up()  # excluded from the time per submission
     say("running the reference solution")
     with ThreadPoolExecutor(2 if jobs > 1 else 1, "self-check") as pool:
         reference = pool.submit(_reference, grader, self_check)
         untouched = pool.submit(grader.run_notebook, exercise.notebook)
+        meanwhile()
         reference.result()
         say("running the untouched exercise")
         _untouched(untouched.result(), self_check)

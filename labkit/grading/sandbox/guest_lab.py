@@ -208,7 +208,8 @@ class GuestLabFactory(BaseLabFactory):
             self._kernel = self._boot()
             stack.callback(lambda: self._kernel.stop())
             # While it boots, compile what it will import: it is slow, and cannot write bytecode.
-            Zygote().close()
+            with Zygote() as zygote:
+                zygote.warm_up()
             self._controllers = frozenset(self._kernel.call("describe"))
             self._resources = stack.pop_all()
 
@@ -223,6 +224,9 @@ class GuestLabFactory(BaseLabFactory):
     @property
     def controllers(self) -> frozenset[str]:
         return self._controllers
+
+    def warm_up(self) -> None:
+        """Do nothing: the kernel's zygote is always warm, also after a new boot."""
 
     def open(
         self,

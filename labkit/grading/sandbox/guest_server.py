@@ -110,6 +110,7 @@ def main(host_store: Path) -> None:
         ) as factory,
         suppress(EOFError, ConnectionError),
     ):
+        factory.warm_up()
         _Server(connection, factory, paths).serve()
 
 

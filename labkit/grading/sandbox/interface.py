@@ -195,6 +195,9 @@ class BaseLabFactory(ABC):
     def controllers(self) -> frozenset[str]: ...
 
     @abstractmethod
+    def warm_up(self) -> None: ...
+
+    @abstractmethod
     def open(
         self,
         exercise: Exercise,

@@ -51,6 +51,8 @@ ID_BASE = 1_700_000_000
 SHARED_IMAGES = "/var/lib/labkit-images"
 _DAEMON_START_S = 60.0
 _LAB_DISK_BYTES = 512 << 20
+_MANY_LABS = 3
+"""A single replay takes two labs, of which the first prepares the images."""
 _STAGING = ".files"
 """The suffix of the directory from which a student's files are copied into the sandbox."""
 _DPKG = "/var/lib/dpkg"
@@ -214,6 +216,10 @@ class LabFactory(BaseLabFactory):
         """Return the cgroup controllers that can limit submissions on this host."""
         return self._groups.controllers
 
+    def warm_up(self) -> None:
+        """Prepare for many labs, which then import less."""
+        self._zygote.warm_up()
+
     def open(
         self,
         exercise: Exercise,
@@ -228,6 +234,8 @@ class LabFactory(BaseLabFactory):
         """
         limits = limits or exercise.limits
         number = next(self._numbers)
+        if number == _MANY_LABS:
+            self.warm_up()
         group = self._groups.make(number, limits, self.id_base) if self._groups.tops else None
         mountpoint = self._work.path / f"{number}"
         mountpoint.mkdir()

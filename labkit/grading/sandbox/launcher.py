@@ -107,6 +107,14 @@ class Zygote:
         except OSError as error:
             raise SystemFailure(f"the process that runs notebooks is gone: {error}") from error
 
+    def warm_up(self) -> None:
+        """Wait until the zygote has imported all that sandboxes may need."""
+        parent_end, child_end = socket.socketpair()
+        with parent_end:
+            with child_end:
+                self.request({"op": "warm up"}, [child_end.fileno()])
+            parent_end.recv(1)  # the zygote closes its end
+
     def sandbox(
         self, plan: Plan, *, log: int, cancelled: Callable[[], bool] = lambda: False
     ) -> tuple[Child, socket.socket, ShellSession]:

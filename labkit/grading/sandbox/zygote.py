@@ -6,6 +6,7 @@ with descriptors beside them:
 
     {"op": "sandbox", …}   [status, keeper, control, stdout, stderr, log]
     {"op": "kill", "pid": n}
+    {"op": "warm up"}      [closed when the modules of _OFTEN_USED are imported]
 
 On `status` the pid is sent at once and the exit code at the end (negative: a signal, as in
 subprocess). The zygote ends when its socket closes, and everything it forked ends with it.
@@ -25,28 +26,39 @@ import socket
 import sys
 import tempfile
 import threading
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 from labkit.base.linux.syscalls import die_with_parent
+from labkit.daemon.http.aiohttp_import import import_aiohttp
 from labkit.grading.sandbox.plan import Plan
 from labkit.grading.sandbox.processes import run_sandbox
 
 _MAX_REQUEST = 1 << 20
 _MAX_DESCRIPTORS = 8
-_PRELOADED = (
-    "labkit.daemon",
-    "labkit.client",
-    "labkit.commands",
-    "labkit.lessons.recording",
-    "labkit.cli.terminal",
-    "labkit.jupyter.magics",
+_ALWAYS_USED = (
+    "labkit.daemon.labkitd.server",
     "labkit.grading.sandbox.kernel",
+    "labkit.jupyter.magics",
     # A kernel imports these when it starts, or at its first `!command`.
     "ipykernel.debugger",
     "IPython.core.completerlib",
     "IPython.extensions.storemagic",
     "pexpect.pty_spawn",
 )
+_OFTEN_USED = (
+    "labkit.daemon",
+    "labkit.host",
+    "labkit.client",
+    "labkit.commands",
+    "labkit.lessons.cells",
+    "labkit.lessons.recording",
+    "labkit.cli.terminal",
+    "labkit.jupyter.magics",
+    "labkit.practice.drills",
+    "labkit.grading.handin.instant",
+)
+"""The packages of which each sandbox needs a part. For a single replay, that part is cheaper."""
 
 
 class _Zygote:
@@ -80,6 +92,10 @@ class _Zygote:
             if request["pid"] in self._status:  # not reaped yet, so the pid is not reused
                 os.kill(request["pid"], signal.SIGKILL)
             return
+        if request["op"] == "warm up":
+            _preload(module for package in _OFTEN_USED for module in _modules_of(package))
+            os.close(descriptors[0])
+            return
         status, *rest = descriptors
         pid = os.fork()
         if pid == 0:
@@ -103,6 +119,7 @@ class _Zygote:
         for number in (signal.SIGCHLD, signal.SIGINT):
             signal.signal(number, signal.SIG_DFL)
         die_with_parent()
+        sys.dont_write_bytecode = True  # only now, or a checkout is compiled again in every run
         run_sandbox(Plan(**request["plan"]), _keep_only_fds(descriptors))
 
     def _reap(self) -> None:
@@ -141,31 +158,34 @@ def _keep_only_fds(fds: list[int]) -> list[int]:
     return [3 + offset for offset in range(len(fds))]
 
 
-def _warm(package: str) -> None:
-    """Import a package and every module in it, so that no fork has to."""
-    try:
-        top = importlib.import_module(package)
-    except ImportError:
-        return  # the fork that needs it reports a better error
-    for module in pkgutil.walk_packages(getattr(top, "__path__", []), f"{package}."):
-        if not module.name.endswith(".__main__"):
-            with contextlib.suppress(ImportError):
-                importlib.import_module(module.name)
+def _modules_of(package: str) -> Iterator[str]:
+    """Yield the names of a package and of every module in it."""
+    yield package
+    for module in pkgutil.iter_modules(getattr(sys.modules.get(package), "__path__", [])):
+        if module.name != "__main__":
+            yield from _modules_of(f"{package}.{module.name}")
+
+
+def _preload(modules: Iterable[str]) -> None:
+    """Import modules, so that no fork has to."""
+    gc.disable()  # imports make many objects and hardly any garbage
+    # ipykernel does without its debugger, which takes longer to import than the rest of it.
+    sys.modules["debugpy"] = None  # type: ignore[assignment]
+    import_aiohttp()
+    for module in modules:
+        with contextlib.suppress(ImportError):  # the fork that needs it reports a better error
+            importlib.import_module(module)
+    del sys.modules["debugpy"]
+    assert threading.active_count() == 1, "a thread would not survive the forks"
+    tempfile.tempdir = None  # each fork looks up its own TMPDIR
+    gc.freeze()  # keeps the collector from touching, and so copying, what the forks share
+    gc.enable()
 
 
 def main(argv: list[str]) -> int:
     """Serve on the descriptor that the command line names."""
     requests = socket.socket(fileno=int(argv[1]))
-    # ipykernel does without its debugger, which takes longer to import than the rest of it.
-    sys.modules["debugpy"] = None  # type: ignore[assignment]
-    for package in _PRELOADED:
-        _warm(package)
-    del sys.modules["debugpy"]
-    assert threading.active_count() == 1, "a thread would not survive the forks"
-    tempfile.tempdir = None  # each fork looks up its own TMPDIR
-    sys.dont_write_bytecode = True  # only now, or a checkout is compiled again in every run
-    gc.collect()
-    gc.freeze()  # keeps the collector from touching, and so copying, what the forks share
+    _preload(_ALWAYS_USED)
     _send(requests, {"ready": os.getpid()})
     _Zygote(requests).run()
     return 0

@@ -9,7 +9,7 @@ import signal
 import sys
 import threading
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing, nullcontext
 from dataclasses import replace
 from functools import partial
@@ -19,6 +19,7 @@ from types import FrameType
 
 from labkit.base.errors import InvalidParameter
 from labkit.grading.dask_cluster import DaskCluster
+from labkit.grading.head_start import HeadStart
 from labkit.grading.replay.capacity import Capacity
 from labkit.grading.replay.exclusive import RunLock
 from labkit.grading.runner import Cancelled, Grader, open_grader
@@ -34,11 +35,12 @@ from labkit.instructor.gradebook.grading_run import (
     GradingRun,
     check_disks,
 )
-from labkit.instructor.gradebook.intake import download_facts, jobs
+from labkit.instructor.gradebook.intake import Job, download_facts, jobs
 from labkit.instructor.gradebook.last_options import save_options
 from labkit.instructor.gradebook.lms.matching import RosterIndex
 from labkit.instructor.gradebook.lms.roster import Roster, read_roster
 from labkit.instructor.gradebook.progress_line import ProgressLine
+from labkit.instructor.gradebook.record.record import Record
 from labkit.instructor.gradebook.seeds import (
     has_released_seeds,
     with_public_seed_doubts,
@@ -121,20 +123,40 @@ def grade_class(options: Options) -> int:
             private=(submissions_dir, out, exercise.folder, Path.home()),
             cancelled=cancel.is_set,
         )
+        run_options = options
+        if options.adapts_jobs:
+            capacity = Capacity(limits.memory_bytes)
+            run_options = replace(options, jobs=capacity.max_jobs)
+            grader.lock = RunLock(capacity.has_room)
+        recorder = replace(grader, executed=out / "notebooks", products=products)
+        # The self-check takes two places, and must not find the machine much busier for them.
+        places = 0 if exam or cluster else min(run_options.jobs - 2, options.jobs - 1)
+        head_start = HeadStart(recorder, _never_graded(work, record, exercise)[: max(places, 0)])
         try:
-            if not _check_editions(grader, options, [job.submission for job in work]):
-                return 2
-            if options.adapts_jobs:
-                capacity = Capacity(limits.memory_bytes)
-                options = replace(options, jobs=capacity.max_jobs)
-                grader.lock = RunLock(capacity.has_room)
-            grader = replace(grader, executed=out / "notebooks", products=products)
-            save_options(options, options.exercise.resolve() if exam else exercise.folder)
-            run = GradingRun(grader, directory, options, cancel, cluster)
-            return run.run(news, work, {student for student, _ in given})
+            with closing(head_start):
+                submissions = [job.submission for job in work]
+                if not _check_editions(grader, options, submissions, head_start.start):
+                    return 2
+                recorder.images, recorder.unmet_needs = grader.images, grader.unmet_needs
+                save_options(run_options, options.exercise.resolve() if exam else exercise.folder)
+                head_start.confirm()
+                grade = cluster.start(recorder) if cluster else head_start.grade
+                run = GradingRun(recorder, directory, run_options, cancel, grade)
+                return run.run(news, work, {student for student, _ in given})
         except Cancelled:
             print("interrupted before any submission was graded", file=sys.stderr)
             return INTERRUPTED
+
+
+def _never_graded(work: Sequence[Job], record: Record, exercise: Exercise) -> list[Submission]:
+    """Return the newest submissions of today's edition that need a replay, whatever the checks."""
+    return [
+        job.submission
+        for job in work
+        if job.is_newest
+        and record.last_replay(job.submission.student, job.work) is None
+        and exercise.for_notebook(job.submission.notebook) is exercise
+    ]
 
 
 def _with_class_doubts(
@@ -170,11 +192,16 @@ def _read_roster(path: Path, submissions: Sequence[Submission]) -> Roster:
     return roster
 
 
-def _check_editions(grader: Grader, options: Options, submissions: Sequence[Submission]) -> bool:
+def _check_editions(
+    grader: Grader,
+    options: Options,
+    submissions: Sequence[Submission],
+    meanwhile: Callable[[], None],
+) -> bool:
     """Run the self-check of the exercise, and of each earlier edition that was handed in."""
     exercise = grader.exercise
     counts = Counter(exercise.for_notebook(s.notebook).edition for s in submissions)
-    if not _self_check(grader, options, counts.pop(exercise.edition, 0)):
+    if not _self_check(grader, options, counts.pop(exercise.edition, 0), meanwhile):
         return False
     for edition, count in counts.items():
         print(f"the earlier edition {edition}, for {count} of {len(submissions)} submissions:")
@@ -183,11 +210,17 @@ def _check_editions(grader: Grader, options: Options, submissions: Sequence[Subm
     return True
 
 
-def _self_check(grader: Grader, options: Options, count: int) -> bool:
+def _self_check(
+    grader: Grader, options: Options, count: int, meanwhile: Callable[[], None] = lambda: None
+) -> bool:
     """Run the self-check, print its findings and return whether grading may start."""
     progress = ProgressLine()
-    run = grader.self_check if isinstance(grader, ExamGrader) else partial(run_self_check, grader)
-    self_check = run(jobs=options.jobs, count=count, say=progress.show)
+    if isinstance(grader, ExamGrader):
+        self_check = grader.self_check(jobs=options.jobs, count=count, say=progress.show)
+    else:
+        self_check = run_self_check(
+            grader, jobs=options.jobs, count=count, say=progress.show, meanwhile=meanwhile
+        )
     progress.clear()
     for text in self_check.lines:
         print(f"✔ {text}")

@@ -7,14 +7,13 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
 from labkit.base.files.disk_space import require_free_space
 from labkit.base.lab.paths import LabPaths
-from labkit.grading.dask_cluster import DaskCluster
 from labkit.grading.reports.result import Result, slug
 from labkit.grading.runner import Cancelled, Grader
 from labkit.grading.self_check import format_duration
@@ -48,10 +47,10 @@ class GradingRun:
         directory: GradeDirectory,
         options: Options,
         cancel: threading.Event,
-        cluster: DaskCluster | None,
+        grade: Callable[[Submission], Result],
     ) -> None:
         self._grader = grader
-        self._grade = cluster.start(grader) if cluster else grader.grade
+        self._grade = grade
         self._options = options
         self._cancel = cancel
         self._directory = directory

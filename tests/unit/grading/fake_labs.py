@@ -67,6 +67,9 @@ class FakeLabs:
         self.docker = FakeLab({"/(containers|images)/.*json|/networks|/volumes": absent})
         self.api = FakeLab({"/v1/(activity|internal-errors|obstacle)": absent})
 
+    def warm_up(self):
+        pass
+
     def open(self, _exercise, *, attachments=(), **_):
         self.opened.append(InProcessLab(self, attachments))
         return self.opened[-1]

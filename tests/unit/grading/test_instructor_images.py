@@ -75,7 +75,7 @@ def prepare(tmp_path, lab_paths, monkeypatch):
     store: dict[str, str] = {}
 
     def run(image_names, *images):
-        monkeypatch.setattr(self_check, "_id_of", lambda _, name: image_names.get(name))
+        monkeypatch.setattr(self_check, "_own_ids", lambda *_: dict(image_names))
         sandbox = Sandbox(store, image_names)
         sandbox_factory = factory_of(sandbox, tmp_path, lab_paths)
         exercise = SimpleNamespace(packages={}, images=images)
@@ -124,7 +124,7 @@ def test_a_second_grader_waits_until_the_store_is_free(tmp_path, lab_paths):
             first_grader.close()
 
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(self_check, "_id_of", lambda *_: None)
+            patch.setattr(self_check, "_own_ids", lambda *_: {})
             assert not self_check.prepare_images(
                 SimpleNamespace(packages={}, images=["busybox"]), factory, say
             )
@@ -151,7 +151,8 @@ def test_a_stopped_labs_image_is_read_from_its_disk(lab_paths, tmp_path, monkeyp
         raise Unavailable("the lab is down")
 
     lab_paths.host_data("default").mkdir(parents=True, exist_ok=True)
-    monkeypatch.setattr(self_check, "_STORED_IMAGE", ("echo",))
+    program = '[ "$0" = ids ] && echo "$1 sha256:2" || echo "$0 $1"'
+    monkeypatch.setattr(self_check, "_STORED_IMAGE", ("sh", "-c", program))
     sandbox, loaded = Sandbox({}, {}), []
     sandbox.take, sandbox.load = unreachable, lambda archive, _own: not loaded.extend(archive)
     assert fill(sandbox, tmp_path, lab_paths) == []
