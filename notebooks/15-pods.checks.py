@@ -4,8 +4,6 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-import yaml
-
 from labkit.checks import (
     Attempt,
     Chapter,
@@ -15,10 +13,10 @@ from labkit.checks import (
     dig,
     expect,
     expect_equal,
-    expect_in,
     expect_object,
     expect_output,
     expect_pod_running,
+    recording,
 )
 
 chapter = Chapter()
@@ -27,6 +25,7 @@ chapter.retire("6f4bc07e fcfbbaa7")
 chapter.retire("0ea1414f 17dd5ee0 2fdf61c6 31e0a675 7b59ac96 8ca588be a298a329 bbf66eab fc135b73")
 chapter.retire("afaf5709 bfcd23b9")
 chapter.retire("574ded9a")
+chapter.retire("07f68fdd c41e9a70")
 
 
 def first_container(world: Attempt, pod: str) -> Any:
@@ -88,30 +87,10 @@ def _(world: Attempt) -> str | None:
     return "no server" if "Connection refused" in world.output else None
 
 
-# Gap: %kubectl exec shop -c sidecar -- wget -qO- ____:8080/hostname
-step = chapter.step(
+chapter.step(
     "localhost",
-    hint="The containers of a Pod share one network namespace, including its loopback interface.",
-    mistakes={
-        "web": (
-            "Container names are not DNS names in Kubernetes. Both containers use the same "
-            "loopback interface."
-        )
-    },
     waits=[Wait("the web server to start", "kubectl logs shop -c web", until="listens")],
-    right=["127.0.0.1", "shop"],
 )
-
-
-@step.check(title="the sidecar receives the page", wrong=["web"])
-def receives_page(world: Attempt) -> Verdict:
-    return expect(
-        "shop" in world.output.splitlines(),
-        expected="the page `shop`",
-        found=world.output.partition("\n")[0],
-        hint="The containers of a Pod share one network namespace, including its loopback "
-        "interface.",
-    )
 
 
 # The Pod has two containers. How many does the node run for it?
@@ -255,77 +234,115 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-RUN_OUTLET = "%kubectl run outlet --image shop:1 --env MESSAGE=Sale"
-DRAFT_OUTLET = f"{RUN_OUTLET} --dry-run=client -o yaml > outlet-pod.yaml"
-APPLY_OUTLET = f"{DRAFT_OUTLET}\n%kubectl apply -f outlet-pod.yaml"
+WATCH = "command: [watch, wget, -qO-, 'localhost:8080/hostname']"
+FAST_DISK = "  nodeSelector: {disk: fast}\n"
+MONITOR = f"    - name: monitor\n      image: busybox:1.38\n      {WATCH}\n"
+OUTLET = (
+    f"apiVersion: v1\nkind: Pod\nmetadata: {{name: outlet}}\nspec:\n{FAST_DISK}"
+    f"  containers:\n{MONITOR}    - name: shop\n      image: shop:1"
+)
+LOOP = "args: [sh, -c, 'while sleep 1; do wget -qO- http://outlet:8080/hostname; done']"
 
 step = chapter.step(
     "Task 15.2",
-    hint="Use two lines: the command above with another name, `--env` and > FILE, then "
-    "`%kubectl apply`. See `%kubectl apply --help`.",
+    hint="Begin with the four fields that every manifest has. `shop-pod.yaml` has two containers, "
+    "and `picky-pod.yaml` chooses its node.",
     mistakes={
-        " -- .*--dry-run": (
-            "Everything after `--` is the container's command. Put kubectl's own flags before it."
-        )
+        r"kind: *pod": "A kind begins with a capital letter: `Pod`.",
+        r"command: *watch": "`command` is a list, with one item for each word: `[watch, wget, …]`.",
     },
-    undo=["rm -f outlet-pod.yaml"],
-    right=[
-        (
-            "%kubectl run outlet --image=shop:1 --env=MESSAGE=Sale -o yaml --dry-run=client -- "
-            "python shop.py | tee outlet-pod.yaml\n"
-            "%kubectl create -f outlet-pod.yaml"
-        )
+    right=[OUTLET, OUTLET.replace(WATCH, LOOP)],
+    failing=[
+        OUTLET.replace("kind: Pod", "kind: pod"),
+        OUTLET.replace(WATCH, "command: watch wget -qO- localhost:8080/hostname"),
     ],
 )
 
 
+def outlet_containers(world: Attempt, image: str) -> list[str]:
+    """Return the names of the containers with this image, including sidecars as in part 3."""
+    spec = world.pod("outlet")["spec"]
+    sidecars = [item for item in spec.get("initContainers", []) if "restartPolicy" in item]
+    return [item["name"] for item in spec["containers"] + sidecars if image in item["image"]]
+
+
 @step.check(
-    title="outlet-pod.yaml is a manifest for the Pod outlet",
-    wrong=[RUN_OUTLET, DRAFT_OUTLET.replace("--dry-run", "-- python shop.py --dry-run")],
+    title="the Pod outlet has the shop and a monitor",
+    wrong=[OUTLET.replace(MONITOR, ""), OUTLET.replace("shop:1", "shop")],
 )
-def has_manifest(world: Attempt) -> Iterator[Verdict]:
-    result = world.run("cat outlet-pod.yaml")
-    try:
-        manifest = yaml.safe_load(result.stdout)
-    except yaml.YAMLError:
-        manifest = None
-    yield expect(
-        dig(manifest, "kind") == "Pod",
-        expected="a Pod's manifest",
-        found="the output below",
-        hint="Print the manifest with `--dry-run=client -o yaml`, and redirect it with `>`.",
+def has_both_containers(world: Attempt) -> Iterator[Verdict]:
+    yield expect_object(world, "pods", "outlet", hint="The Pod's name goes under `metadata`.")
+    hints = {
+        "shop:1": "The shop's image is `shop:1`, with its tag.",
+        "busybox": "The monitor is a second item of `containers`, with a name and an image.",
+    }
+    for image, hint in hints.items():
+        yield expect(
+            outlet_containers(world, image),
+            expected=f"a container with the image {image}",
+            found="none",
+            hint=hint,
+        )
+
+
+@step.check(
+    title="it can run only on a node with a fast disk",
+    wrong=[OUTLET.replace(FAST_DISK, ""), OUTLET.replace("disk: fast", "disk: ssd")],
+)
+def needs_fast_disk(world: Attempt) -> Verdict:
+    selector = world.pod("outlet")["spec"].get("nodeSelector", {})
+    hint = "Without a `nodeSelector`, the scheduler may choose any node. See `picky-pod.yaml`."
+    if selector:
+        hint = "Use the label that you gave the node: `%kubectl get nodes --show-labels`."
+    found = ", ".join(f"{key}={value}" for key, value in selector.items())
+    return expect(
+        selector.get("disk") == "fast",
+        expected="a node with disk=fast",
+        found=found or "any node",
+        hint=hint,
     )
-    yield expect_equal(dig(manifest, "metadata", "name"), "outlet")
 
 
 @step.check(
-    title="the Pod outlet exists",
-    wrong=[DRAFT_OUTLET],
-)
-def outlet_exists(world: Attempt) -> Verdict:
-    return expect_object(
-        world, "pods", "outlet", hint="A dry run creates nothing. Apply the file in a second line."
-    )
-
-
-@step.check(
-    title="it runs shop:1 with MESSAGE=Sale",
-    wrong=[APPLY_OUTLET.replace(" --env MESSAGE=Sale", "")],
-)
-def outlet_has_message(world: Attempt) -> Iterator[Verdict]:
-    container = first_container(world, "outlet")
-    yield expect_in("shop:1", container["image"], hint="`--image` names the image.")
-    variables = {entry["name"]: entry.get("value") for entry in container.get("env", [])}
-    yield expect_equal(variables.get("MESSAGE"), "Sale", hint="`--env NAME=VALUE` sets a variable.")
-
-
-@step.check(
-    title="it starts",
+    title="the monitor keeps requesting /hostname from the shop",
     wait_s=30,
-    wrong=[APPLY_OUTLET.replace(" >", ' -- "python shop.py" >')],
+    wrong=[
+        OUTLET.replace("localhost", "shop"),
+        OUTLET.replace(":8080", ""),
+        OUTLET.replace("watch, ", ""),
+        OUTLET.replace("watch, wget, -qO-, '", "'watch wget -qO- "),
+    ],
 )
-def outlet_starts(world: Attempt) -> Verdict:
-    return expect_pod_running(world, "outlet")
+def is_monitored(world: Attempt) -> Iterator[Verdict]:
+    pod, monitor = world.pod("outlet"), outlet_containers(world, "busybox")[0]
+    statuses = dig(pod, "status", "containerStatuses", default=[])
+    status = next((status for status in statuses if status["name"] == monitor), {})
+    ended = dig(status, "state", "terminated") or dig(status, "lastState", "terminated") or {}
+    hint = "Its command must never end. `watch` repeats the command that follows it."
+    if ended.get("exitCode", 0) >= 126:
+        hint = "Its program was not found. `command` has one item for each word."
+    yield expect(
+        not ended,
+        expected="a monitor that keeps running",
+        found=f"it has exited with the code {ended.get('exitCode')}",
+        hint=hint,
+        final=True,
+    )
+    yield expect_pod_running(world, "outlet")
+    with recording():  # `watch` fills its log with a terminal's control codes
+        errors = world.run(f"kubectl logs outlet -c {monitor}").output
+        log = world.run(f"kubectl logs outlet -c {outlet_containers(world, 'shop:1')[0]}").stdout
+    hint = "The URL needs the shop's port, 8080, and the path `/hostname`."
+    if "bad address" in errors:
+        hint = "A container's name is not a host name. Containers of one Pod share `localhost`."
+    requests = log.count("GET /hostname")
+    yield expect(
+        requests >= 2,
+        expected="several requests for /hostname in the shop's log",
+        found=requests,
+        hint=hint,
+        final="bad address" in errors,
+    )
 
 
 # -- Part 15.3 ------------------------------------------------------------------------------------
@@ -398,27 +415,45 @@ def edited_kiosk(script: str) -> str:
 
 step = chapter.step(
     "Task 15.3",
-    hint="In which list was the sidecar of part 1? Save the file, and then apply it.",
-    right=[edited_kiosk(r"/command/a\      restartPolicy: Always")],
+    hint="One more field makes an init container a sidecar container. Save the file, and then run "
+    "`%kubectl apply --force -f kiosk-pod.yaml`.",
+    right=[
+        edited_kiosk(r"/name: statistics/a\      restartPolicy: Always"),
+        edited_kiosk(r"/busybox/a\      restartPolicy: Always").replace("apply", "replace"),
+    ],
 )
 
 
 @step.check(
-    title="the Pod kiosk has both containers, and neither waits for the other to exit",
-    wrong=[edited_kiosk(""), edited_kiosk("/initContainers/,+3d")],
+    title="statistics starts before web, and both run",
+    wrong=[
+        edited_kiosk(""),
+        edited_kiosk("/initContainers/,+3d"),
+        edited_kiosk("/initContainers/d"),
+        edited_kiosk(r"/^spec/a\  restartPolicy: Always"),
+    ],
     wait_s=30,
 )
-def runs_side_by_side(world: Attempt) -> Iterator[Verdict]:
-    pod = world.object("pods", "kiosk", "station")
-    names = {container["name"] for container in pod["spec"]["containers"]}
-    for container in pod["spec"].get("initContainers", []):
-        if container.get("restartPolicy") == "Always":  # a native sidecar
-            names.add(container["name"])
-    yield expect_equal(
-        sorted(names),
-        ["statistics", "web"],
+def runs_sidecar(world: Attempt) -> Iterator[Verdict]:
+    spec = world.pod("kiosk", "station")["spec"]
+    policies = {item["name"]: item.get("restartPolicy") for item in spec.get("initContainers", [])}
+    hint = "The team needs its statistics, so keep that container."
+    if len(spec["containers"]) > 1:
+        hint = "The items of `containers` do not wait for each other. Use a sidecar container."
+    yield expect(
+        "statistics" in policies,
+        expected="statistics under `initContainers`",
+        found="it is not there",
         final=True,
-        hint="The items of `containers` run side by side.",
+        hint=hint,
+    )
+    yield expect(
+        policies["statistics"] == "Always",
+        expected="a sidecar container",
+        found="an init container that must exit",
+        final=True,
+        hint="Write `restartPolicy` in the container, beside its `image`. The Pod's field of that "
+        "name does not make a sidecar.",
     )
     yield expect_output(world.run("kubectl -n station get pod kiosk"), "2/2")
 
@@ -567,8 +602,8 @@ LIVENESS = probe("liveness", "/health")
 
 step = chapter.step(
     "Task 15.4",
-    hint="Take one bad day at a time. Which probe's failure has the effect that you want, and "
-    "which page fails on that day but not on the others?",
+    hint="Take one situation at a time. Which probe's failure has the effect that you want, and "
+    "which page fails only in that situation?",
     right=[
         probes(
             "readinessProbe: {exec: {command: [wget, -qO-, 'localhost:8080/ready']}}",
@@ -647,7 +682,7 @@ def restarts_after_hang(world: Attempt) -> Iterator[Verdict]:
 
 @step.check(
     title="a start of 30 seconds is not taken for a hang",
-    hint="See how `sturdy` holds back its liveness probe.",
+    hint="See how `sturdy` delays its liveness probe.",
     wrong=[probes(READINESS, LIVENESS)],
 )
 def survives_slow_start(world: Attempt) -> Verdict:

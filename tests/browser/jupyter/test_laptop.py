@@ -141,9 +141,6 @@ def test_a_kubernetes_part(course, browser):
         page.keyboard.press("Escape")
         page.locator(".jp-Cell:focus").wait_for()
 
-        advance(student, "____", "Shift+Enter")
-        answer(student, "localhost")
-
         advance(student, "# Task 15.1", "Shift+Enter")
         answer(student, "%kubectl exec shop -c sidecar -- ls /tmp")
         advance(student, "kubectl delete -f", "Shift+Enter")
