@@ -19,7 +19,6 @@ from labkit.checks import (
     expect_in,
     expect_object,
     expect_output,
-    other_sources,
     selector_matches,
 )
 
@@ -39,6 +38,7 @@ chapter.retire("756984dc")
 chapter.retire("13e90f1c")
 chapter.retire("c0c0f787")
 chapter.retire("6594c6fc")
+chapter.retire("26fc54a7 5d17e0a2 acfcb881 c067284e f776f368")
 
 POLICIES = "networkpolicies.networking.k8s.io"
 
@@ -56,17 +56,6 @@ def ports_of(world: Attempt, service: str) -> dict[int, Any]:
 
 def prices_labels(world: Attempt) -> Any:
     return world.object("deployments.apps", "prices")["spec"]["template"]["metadata"]["labels"]
-
-
-def expect_target_port(world: Attempt, service: str, port: int, hint: str) -> Verdict:
-    target = dig(ports_of(world, service).get(port), "targetPort")
-    return expect(
-        target in ("http", 8080),
-        expected="the target port http or 8080",
-        found=target,
-        look=f"%kubectl describe service {service}",
-        hint=hint,
-    )
 
 
 def expect_prices(world: Attempt, client: str, address: str) -> Verdict:
@@ -112,30 +101,84 @@ FOR_TWO_SERVERS = Wait(
 # -- Part 17.1 ------------------------------------------------------------------------------------
 
 
-# Gap: targetPort: http
+SERVICE = """apiVersion: v1
+kind: Service
+metadata: {name: prices}
+spec:
+  selector: {app: prices}
+  ports: [{port: 80, targetPort: 8080}]"""
+
 step = chapter.step(
-    "target port",
-    hint="See `%kubectl explain service.spec.ports`. The Deployment shows the port on which the "
-    "Pods listen.",
+    "Task 17.1",
+    hint="Begin with the four fields that every manifest has. `prices.yaml` shows the Pods' label "
+    "and their port, and `%kubectl explain service.spec` describes the fields.",
     mistakes={
-        r"\b80$": "Clients use port 80, but the Pods listen on another port.",
+        "matchLabels": "A Service's selector has the labels directly, without `matchLabels`.",
         "containerPort": "`containerPort` is a field of a Pod. A Service uses `targetPort`.",
+        "apps/v1": "A Service is in no API group: its `apiVersion` is `v1`.",
     },
-    right=["targetPort: 8080"],
-    failing=["containerPort: 8080"],
+    right=[
+        SERVICE,
+        SERVICE.replace("port: 80, targetPort: 8080", "name: web, port: 80, targetPort: http")
+        + "\n  type: ClusterIP",
+    ],
+    failing=[
+        SERVICE.replace("{app: prices}", "{matchLabels: {app: prices}}"),
+        SERVICE.replace("targetPort", "containerPort"),
+        SERVICE.replace("v1", "apps/v1"),
+    ],
 )
 
 
 @step.check(
-    title="the Service forwards to the port on which the Pods listen", wrong=["targetPort: 80"]
+    title="a Service has the name and the port of http://prices",
+    wrong=[SERVICE.replace("name: prices", "name: web"), SERVICE.replace(" 80,", " 8080,")],
 )
-def prices_targets_pods(world: Attempt) -> Verdict:
-    return expect_target_port(
-        world,
-        "prices",
-        80,
-        hint="The Deployment shows the port on which the Pods listen.",
+def has_address(world: Attempt) -> Iterator[Verdict]:
+    hint = "The Service's name is the host name in the address."
+    yield expect_object(world, "services", "prices", hint=hint)
+    hint = "`port` is the port that clients use. The Pods' port goes into `targetPort`."
+    yield expect_in(80, list(ports_of(world, "prices")), hint=hint)
+
+
+@step.check(
+    title="it selects the prices Pods, also after a rollout",
+    wrong=[
+        SERVICE.replace("  selector: {app: prices}\n", ""),
+        SERVICE.replace("app: prices", "run: shop"),
+    ],
+)
+def selects_prices(world: Attempt) -> Verdict:
+    selector = world.object("services", "prices")["spec"].get("selector", {})
+    hint = "A Service does not find its Pods by name. It needs a `selector`."
+    if selector:
+        hint = "Select the servers, by the labels that the Deployment's template gives them."
+    return expect(
+        selector and selector.items() <= prices_labels(world).items(),
+        expected="a selector with a label of the Pod template",
+        found=json.dumps(selector) if selector else "no selector",
+        hint=hint,
     )
+
+
+@step.check(
+    title="the shop gets an answer",
+    wait_s=20,
+    wrong=[SERVICE.replace(", targetPort: 8080", ""), SERVICE.replace("8080", "web")],
+)
+def prices_answers(world: Attempt) -> Iterator[Verdict]:
+    target = ports_of(world, "prices")[80]["targetPort"]
+    hint = "The Pods listen on another port. If you leave `targetPort` out, it equals `port`."
+    if isinstance(target, str):
+        hint = "A name in `targetPort` is the name of a port, and not of a container."
+    yield expect(
+        target in ("http", 8080),
+        expected="the target port http or 8080",
+        found=target,
+        final=True,
+        hint=hint,
+    )
+    yield expect_prices(world, "shop", "prices")
 
 
 # %kubectl get service prices
@@ -201,8 +244,8 @@ chapter.step(
 # -- Part 17.2 ------------------------------------------------------------------------------------
 
 
-# %kubectl create namespace bakery
-chapter.step("second namespace", waits=[for_namespace("bakery").before_line("run rolls")])
+# %kubectl create namespace warehouse
+chapter.step("second namespace", waits=[for_namespace("warehouse").before_line("run stock")])
 
 
 # Gap: %kubectl exec shop -- timeout 5 wget -qO- http://____/hostname
@@ -211,25 +254,25 @@ step = chapter.step(
     hint="The full name is SERVICE.NAMESPACE.svc.cluster.local. The search line lets you omit "
     "the last three parts.",
     mistakes={
-        "^bakery": "The Service comes first, then its namespace.",
-        r"^prices(\.default.*)?$": "That is the Service in the shop's own namespace, default.",
+        "^warehouse": "The Service comes first, then its namespace.",
+        r"^(prices|stock)(\.default.*)?$": "That name is looked up in the shop's own namespace.",
     },
     waits=[
         Wait(
-            "the bakery's Service to answer",
-            "kubectl exec shop -- timeout 2 wget -qO- http://prices.bakery.svc.cluster.local/hostname",
-            until="^rolls",
+            "the Service stock to answer",
+            "kubectl exec shop -- timeout 2 wget -qO- http://stock.warehouse.svc.cluster.local/hostname",
+            until="^stock",
         )
     ],
-    right=["prices.bakery.svc.cluster.local"],
-    failing=["bakery.prices"],
+    right=["stock.warehouse.svc.cluster.local"],
+    failing=["warehouse.stock", "stock"],
 )
 
 
-@step.check(title="the bakery's Pod answers", wrong=["prices"])
-def bakery_answers(world: Attempt) -> Verdict:
+@step.check(title="the Pod stock answers", wrong=["prices"])
+def warehouse_answers(world: Attempt) -> Verdict:
     return expect_in(
-        "rolls",
+        "stock",
         world.output.splitlines(),
         hint="The full name is `SERVICE.NAMESPACE.svc.cluster.local`.",
     )
@@ -272,58 +315,11 @@ chapter.step(
 
 
 chapter.step(
-    "replaced endpoint",
-    waits=[
-        FOR_TWO_SERVERS,
-        Wait(
-            "the new Pod to be ready",
-            "kubectl get pods -l app=prices",
-            until="1/1 +Running",
-            count=2,
-        ).after_cell(),
-    ],
-)
-
-
-# Gap: run: shop
-step = chapter.step(
-    "network policy",
-    hint="`%kubectl get pod shop --show-labels` shows the label.",
-    mistakes={
-        "=": "In YAML, write KEY: VALUE.",
-        "app:|name:": "The shop does not have this label, so the policy would block it, too.",
-    },
-    failing=["run=shop"],
-)
-
-
-@step.check(
-    title="the policy admits the shop and no other Pod",
-    wrong=[
-        "app: shop",
-        "run: shop\n        - namespaceSelector: {}",
-        "run: shop\n          namespaceSelector: {}",
-    ],
-)
-def admits_only_shop(world: Attempt) -> Iterator[Verdict]:
-    shop = world.object("pods", "shop")
-    selector = dig(peers_of(world.object(POLICIES, "prices")), 0, "podSelector", default={})
-    yield expect(
-        selector_matches(selector, shop["metadata"]["labels"]),
-        expected="a selector that matches the shop",
-        found=selector,
-        hint="`%kubectl get pod shop --show-labels` shows the label.",
-    )
-    others = other_sources(world, world.ready_pods("prices")[0], 8080, [shop])
-    yield expect(not others, expected="only the shop", found=f"also {'; '.join(others)}")
-
-
-chapter.step(
     "blocked request",
     waits=[
         Wait(
             "the nodes to enforce the policy",
-            "kubectl exec -n bakery rolls -- timeout 2 wget -qO- http://prices.default/hostname",
+            "kubectl exec -n warehouse stock -- timeout 2 wget -qO- http://prices.default/hostname",
             until="exit code",
         )
     ],
@@ -337,13 +333,13 @@ step = chapter.step(
         (
             "apiVersion: networking.k8s.io/v1\n"
             "kind: NetworkPolicy\n"
-            "metadata: {name: from-bakery}\n"
+            "metadata: {name: from-warehouse}\n"
             "spec:\n"
             "  podSelector: {matchLabels: {app: prices}}\n"
             "  ingress:\n"
             "    - from:\n"
             "        - namespaceSelector: {matchExpressions: [{key: kubernetes.io/metadata.name, "
-            "operator: In, values: [bakery]}]}\n"
+            "operator: In, values: [warehouse]}]}\n"
             "          podSelector: {}"
         )
     ],
@@ -351,30 +347,30 @@ step = chapter.step(
 
 
 @step.check(
-    title="from-bakery selects the prices Pods, and only those",
+    title="from-warehouse selects the prices Pods, and only those",
     wrong=[
         """
         apiVersion: networking.k8s.io/v1
         kind: NetworkPolicy
-        metadata: {name: from-bakery}
+        metadata: {name: from-warehouse}
         spec:
           podSelector: {}
           ingress:
             - from:
-                - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: bakery}}
+                - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: warehouse}}
         """,
         """
         apiVersion: networking.k8s.io/v1
         kind: NetworkPolicy
         metadata:
-          name: from-bakery
+          name: from-warehouse
         spec:
           podSelector:
             matchExpressions: [{key: app, operator: Exists}]
           ingress:
             - from:
                 - namespaceSelector:
-                    matchLabels: {kubernetes.io/metadata.name: bakery}
+                    matchLabels: {kubernetes.io/metadata.name: warehouse}
         """,
     ],
 )
@@ -382,10 +378,10 @@ def protects_only_prices(world: Attempt) -> Iterator[Verdict]:
     yield expect_object(
         world,
         POLICIES,
-        "from-bakery",
+        "from-warehouse",
         hint="A policy lives in the namespace of the Pods that it protects, here `default`.",
     )
-    selector = world.object(POLICIES, "from-bakery")["spec"].get("podSelector", {})
+    selector = world.object(POLICIES, "from-warehouse")["spec"].get("podSelector", {})
     pods = {
         "the prices Pods": prices_labels(world),
         "the shop": {"run": "shop"},
@@ -400,27 +396,27 @@ def protects_only_prices(world: Attempt) -> Iterator[Verdict]:
 
 
 @step.check(
-    title="it admits all Pods of bakery",
+    title="it admits all Pods of warehouse",
     wrong=[
         """
         apiVersion: networking.k8s.io/v1
         kind: NetworkPolicy
         metadata:
-          name: from-bakery
+          name: from-warehouse
         spec:
           podSelector:
             matchLabels: {app: prices}
           ingress:
             - from:
                 - namespaceSelector:
-                    matchLabels: {kubernetes.io/metadata.name: bakery}
+                    matchLabels: {kubernetes.io/metadata.name: warehouse}
                   podSelector:
                     matchLabels: {app: prices}
         """,
         """
         apiVersion: networking.k8s.io/v1
         kind: NetworkPolicy
-        metadata: {name: from-bakery}
+        metadata: {name: from-warehouse}
         spec:
           podSelector: {matchLabels: {app: prices}}
           ingress:
@@ -429,8 +425,8 @@ def protects_only_prices(world: Attempt) -> Iterator[Verdict]:
         """,
     ],
 )
-def admits_bakery(world: Attempt) -> Verdict:
-    peers = peers_of(world.object(POLICIES, "from-bakery"))
+def admits_warehouse(world: Attempt) -> Verdict:
+    peers = peers_of(world.object(POLICIES, "from-warehouse"))
     whole = [peer for peer in peers if not any(peer.get("podSelector", {}).values())]
     hint = "Select the namespace by its label, with a `namespaceSelector` under `from`."
     if any("podSelector" in peer for peer in peers):
@@ -440,7 +436,7 @@ def admits_bakery(world: Attempt) -> Verdict:
             "of the policy's own namespace."
         )
     return expect(
-        any(admitted_by(world, peer) & {"bakery", "0.0.0.0/0"} for peer in whole),
+        any(admitted_by(world, peer) & {"warehouse", "0.0.0.0/0"} for peer in whole),
         expected="an item of `from` for the whole namespace",
         found=json.dumps(peers),
         hint=hint,
@@ -453,7 +449,7 @@ def admits_bakery(world: Attempt) -> Verdict:
         """
         apiVersion: networking.k8s.io/v1
         kind: NetworkPolicy
-        metadata: {name: from-bakery}
+        metadata: {name: from-warehouse}
         spec:
           podSelector: {matchLabels: {app: prices}}
           ingress:
@@ -463,47 +459,47 @@ def admits_bakery(world: Attempt) -> Verdict:
         """
         apiVersion: networking.k8s.io/v1
         kind: NetworkPolicy
-        metadata: {name: from-bakery}
+        metadata: {name: from-warehouse}
         spec:
           podSelector: {matchLabels: {app: prices}}
           ingress:
             - from:
-                - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: bakery}}
+                - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: warehouse}}
                 - podSelector: {}
         """,
         """
         apiVersion: networking.k8s.io/v1
         kind: NetworkPolicy
         metadata:
-          name: from-bakery
+          name: from-warehouse
         spec:
           podSelector:
             matchLabels: {app: prices}
           ingress:
             - from:
                 - namespaceSelector:
-                    matchLabels: {kubernetes.io/metadata.name: bakery}
+                    matchLabels: {kubernetes.io/metadata.name: warehouse}
                 - ipBlock: {cidr: 10.0.0.0/8}
         """,
         """
         apiVersion: networking.k8s.io/v1
         kind: NetworkPolicy
         metadata:
-          name: from-bakery
+          name: from-warehouse
         spec:
           podSelector:
             matchLabels: {app: prices}
           ingress:
             - from:
                 - namespaceSelector:
-                    matchLabels: {kubernetes.io/metadata.name: bakery}
+                    matchLabels: {kubernetes.io/metadata.name: warehouse}
             - ports: [{port: 8080}]
         """,
         """
         apiVersion: networking.k8s.io/v1
         kind: NetworkPolicy
         metadata:
-          name: from-bakery
+          name: from-warehouse
         spec:
           podSelector:
             matchLabels: {app: prices}
@@ -511,44 +507,44 @@ def admits_bakery(world: Attempt) -> Verdict:
             - from:
                 - namespaceSelector:
                     matchExpressions:
-                      - {key: kubernetes.io/metadata.name, operator: In, values: [bakery, dairy]}
+                      - {key: kubernetes.io/metadata.name, operator: In, values: [warehouse, other]}
         """,
     ],
 )
 def admits_nothing_else(world: Attempt) -> Verdict:
     admitted = set()
-    for peer in peers_of(world.object(POLICIES, "from-bakery")):
+    for peer in peers_of(world.object(POLICIES, "from-warehouse")):
         admitted |= admitted_by(world, peer)
     return expect_equal(
         admitted,
-        {"bakery"},
+        {"warehouse"},
         hint="Each rule and each item of `from` admits more, and an empty selector "
-        "matches everything. Use one item, which selects only `bakery`.",
+        "matches everything. Use one item, which selects only `warehouse`.",
     )
 
 
 @step.check(
-    title="a request from the bakery is answered",
+    title="a request from the warehouse is answered",
     wait_s=15,
     wrong=[
         """
         apiVersion: networking.k8s.io/v1
         kind: NetworkPolicy
         metadata:
-          name: from-bakery
+          name: from-warehouse
         spec:
           podSelector:
             matchLabels: {app: prices}
           ingress:
             - from:
                 - namespaceSelector:
-                    matchLabels: {kubernetes.io/metadata.name: bakery}
+                    matchLabels: {kubernetes.io/metadata.name: warehouse}
               ports: [{port: 80}]
         """
     ],
 )
-def answers_bakery(world: Attempt) -> Iterator[Verdict]:
-    rules = world.object(POLICIES, "from-bakery")["spec"]["ingress"]
+def answers_warehouse(world: Attempt) -> Iterator[Verdict]:
+    rules = world.object(POLICIES, "from-warehouse")["spec"]["ingress"]
     ports = [port for rule in rules for port in rule.get("ports") or [{}]]
     if all(isinstance(port.get("port"), int) and "endPort" not in port for port in ports):
         numbers = [port["port"] for port in ports]
@@ -559,7 +555,7 @@ def answers_bakery(world: Attempt) -> Iterator[Verdict]:
             final=True,
             hint="If the rule lists `ports`, they are the Pods' ports, not the Service's.",
         )
-    yield expect_prices(world, "-n bakery rolls", "prices.default")
+    yield expect_prices(world, "-n warehouse stock", "prices.default")
 
 
 # -- Part 17.3 ------------------------------------------------------------------------------------
@@ -632,43 +628,43 @@ chapter.step(
 
 
 chapter.step(
-    "refused milk",
+    "refused stock",
     waits=[
-        for_namespace("dairy").before_line("kubectl apply"),
-        Wait("the cluster to act", "kubectl -n dairy get pod milk", until="1/1").before_line(
+        for_namespace("warehouse").before_line("kubectl apply"),
+        Wait("the cluster to act", "kubectl -n warehouse get pod stock", until="1/1").before_line(
             "wget"
         ),
         Wait(
             "the nodes to see the Service",
-            "kubectl exec shop -- timeout 2 wget -qO- http://milk",
+            "kubectl exec shop -- timeout 2 wget -qO- http://stock",
             until="refused",
         ).before_line("wget"),
     ],
 )
 
-MILK_LABEL = re.compile(r'app(=|"?: "?)milk')
+STOCK_LABEL = re.compile(r'app(=|"?: "?)stock')
 
 # The name exists, but the Service has no endpoints. What is your guess?
 step = chapter.step(
-    "find milk",
+    "find stock",
     hint="Add two flags to `get pods`: one for all namespaces, and one that shows the labels.",
-    right=["-n dairy get pods --show-labels", "describe pod milk -n dairy"],
+    right=["-n warehouse get pods --show-labels", "describe pod stock -n warehouse"],
 )
 
 
 @step.check(
-    title="the output shows the Pod milk and its labels",
+    title="the output shows the Pod stock and its labels",
     wrong=["get pods --show-labels", "get pods -A"],
 )
-def shows_milk(world: Attempt) -> Iterator[Verdict]:
+def shows_stock(world: Attempt) -> Iterator[Verdict]:
     yield expect(
-        "milk" in world.output and "Running" in world.output,
-        expected="the Pod milk",
+        "stock" in world.output and "Running" in world.output,
+        expected="the Pod stock",
         found="no such Pod in the output",
         hint="Without `-A` or `-n`, `get pods` lists only the namespace `default`.",
     )
     yield expect(
-        MILK_LABEL.search(world.output),
+        STOCK_LABEL.search(world.output),
         expected="its labels",
         found="none",
         hint="Add `--show-labels`.",
@@ -679,79 +675,72 @@ def shows_milk(world: Attempt) -> Iterator[Verdict]:
 def _(world: Attempt) -> str | None:
     # With -n, the namespace is in the command and not in the table.
     texts = [world.output, *(command for command, _ in world.statuses)]
-    if MILK_LABEL.search(world.output) and any("dairy" in text for text in texts):
+    if STOCK_LABEL.search(world.output) and any("warehouse" in text for text in texts):
         return "the Pod is in another namespace"
     return None
 
 
-EXPOSE_MILK = "%kubectl -n dairy expose pod milk --port 80"
+EXPOSE_STOCK = "%kubectl -n warehouse expose pod stock --port 80"
 
 step = chapter.step(
     "Task 17.3",
-    hint="Correct `milk.yaml` and apply it, or use `%kubectl expose`, which also takes `--type`.",
-    right=["%kubectl -n dairy apply -f milk.yaml"],
+    hint="Correct `stock.yaml` and apply it, or use `%kubectl expose`, which also takes `--type`.",
+    right=["%kubectl -n warehouse apply -f stock.yaml"],
 )
 
 
 @step.check(
-    title="milk is a NodePort Service in the Pod's namespace",
-    wrong=["%kubectl apply -f milk.yaml", f"{EXPOSE_MILK} --target-port 8080"],
+    title="stock is a NodePort Service in the Pod's namespace",
+    wrong=["%kubectl apply -f stock.yaml", f"{EXPOSE_STOCK} --target-port 8080"],
 )
-def milk_has_node_port(world: Attempt) -> Iterator[Verdict]:
+def stock_has_node_port(world: Attempt) -> Iterator[Verdict]:
     hint = "`-n`, or `metadata.namespace`, chooses the namespace of a new object."
-    yield expect_object(world, "services", "milk", "dairy", hint=hint)
-    spec = world.object("services", "milk", "dairy")["spec"]
+    yield expect_object(world, "services", "stock", "warehouse", hint=hint)
+    spec = world.object("services", "stock", "warehouse")["spec"]
     yield expect_equal(spec["type"], "NodePort", hint="Set the Service's type.")
 
 
 @step.check(
-    title="the Pod answers at its node port", wait_s=15, wrong=[f"{EXPOSE_MILK} --type NodePort"]
+    title="the Pod answers at its node port", wait_s=15, wrong=[f"{EXPOSE_STOCK} --type NodePort"]
 )
-def milk_answers(world: Attempt) -> Iterator[Verdict]:
-    port = world.object("services", "milk", "dairy")["spec"]["ports"][0]
+def stock_answers(world: Attempt) -> Iterator[Verdict]:
+    port = world.object("services", "stock", "warehouse")["spec"]["ports"][0]
     hint = "Clients use the port, and the Pod listens on the target port."
     yield expect_equal(
         f"{port['port']} to {port['targetPort']}", "80 to 8080", hint=hint, final=True
     )
     url = f"http://{world.read('lab kube ip kube-1')}:{port['nodePort']}/hostname"
-    yield expect_output(world.run(f"kubectl exec shop -- timeout 2 wget -qO- {url}"), "milk")
+    yield expect_output(world.run(f"kubectl exec shop -- timeout 2 wget -qO- {url}"), "stock")
 
 
 # -- Part 17.4 ------------------------------------------------------------------------------------
 
 
-# %kubectl wait --for=condition=Programmed gateway/street --timeout=120s
+# %kubectl wait --for=condition=Programmed gateway/public --timeout=120s
 chapter.step(
     "gateway",
     waits=[
         Wait(
-            "the Gateway's port to open", "lab kube service street-nginx", until="^http:"
+            "the Gateway's port to open", "lab kube service public-nginx", until="^http:"
         ).before_line("%lab kube service")
     ],
 )
 
 
-# !curl -s -m 5 -H "Host: bakery.test" {url}/
+# !curl -s -m 5 -H "Host: shop.test" {url}/
 chapter.step(
     "host route",
     waits=[
         Wait(
             "the controller to load the rules",
-            'curl -s -m 5 -H "Host: bakery.test" {url}/',
-            until="^rolls",
-        )
-    ],
-)
-
-
-chapter.step(
-    "path precedence",
-    waits=[
+            'curl -s -m 5 -H "Host: shop.test" {url}/hostname',
+            until="^shop",
+        ),
         Wait(
-            "the Services to answer",
-            'curl -s -m 5 -H "Host: bakery.test" {url}/cakes/',
-            until="^(rolls|cakes)",
-        )
+            "both Services to answer",
+            'curl -s -m 5 -H "Host: shop.test" {url}/prices/hostname',
+            until="^prices-",
+        ),
     ],
 )
 
@@ -763,11 +752,11 @@ chapter.step(
         # While nginx reloads, its old worker still accepts some connections, and answers 502.
         Wait(
             "the controller to notice",
-            'for i in 1 2 3 4 5 6 7 8; do curl -si -m 5 -H "Host: bakery.test" {url}/prices; '
+            'for i in 1 2 3 4 5 6 7 8; do curl -si -m 5 -H "Host: shop.test" {url}/prices; '
             "sleep 0.1; done",
             until="^HTTP/1.1 503",
             count=8,
-        ).before_line('!curl -si -m 5 -H "Host: bakery.test" {url}/prices')
+        ).before_line('!curl -si -m 5 -H "Host: shop.test" {url}/prices')
     ],
 )
 
@@ -783,21 +772,21 @@ chapter.step(
         ).before_line("%lab kube service"),
         Wait(
             "the controller to load the rule",
-            'curl -s -m 5 -H "Host: cakes.test" {ingress_urls[0]}/',
-            until="^cakes",
+            'curl -s -m 5 -H "Host: prices.test" {ingress_urls[0]}/hostname',
+            until="^prices-",
         ).before_line("!curl"),
     ],
 )
 
 
 INGRESS_RULES = (
-    "rules: [{host: rolls.test, http: {paths: [{path: /, pathType: Prefix, "
-    "backend: {service: {name: rolls, port: {number: 80}}}}]}}]"
+    "rules: [{host: shop.test, http: {paths: [{path: /, pathType: Prefix, "
+    "backend: {service: {name: shop, port: {number: 80}}}}]}}]"
 )
 
 step = chapter.step(
     "Task 17.4",
-    hint="Start from the Ingress `cakes`, or see `%kubectl explain ingress.spec.rules`.",
+    hint="Start from the Ingress `prices`, or see `%kubectl explain ingress.spec.rules`.",
     mistakes={"PathPrefix|backendRefs|hostnames": "That word belongs to an HTTPRoute."},
     right=[INGRESS_RULES],
     failing=[INGRESS_RULES.replace("Prefix", "PathPrefix")],
@@ -805,22 +794,22 @@ step = chapter.step(
 
 
 def ingress_rules(world: Attempt) -> Any:
-    return world.object("ingresses.networking.k8s.io", "rolls")["spec"].get("rules", [])
+    return world.object("ingresses.networking.k8s.io", "shop")["spec"].get("rules", [])
 
 
 @step.check(
-    title="the Ingress rolls serves the host rolls.test",
-    wrong=[INGRESS_RULES.replace("host: rolls.test, ", "")],
+    title="the Ingress shop serves the host shop.test",
+    wrong=[INGRESS_RULES.replace("host: shop.test, ", "")],
 )
 def ingress_has_host(world: Attempt) -> Verdict:
     hosts = {rule.get("host", "every host") for rule in ingress_rules(world)}
     return expect_equal(
-        hosts, {"rolls.test"}, hint="`host` and `http` belong to the same item of `rules`."
+        hosts, {"shop.test"}, hint="`host` and `http` belong to the same item of `rules`."
     )
 
 
 @step.check(
-    title="the Service rolls answers at every path",
+    title="the Service shop answers at every path",
     wait_s=30,
     wrong=[INGRESS_RULES.replace("Prefix", "Exact"), INGRESS_RULES.replace("80", "8080")],
 )
@@ -834,7 +823,7 @@ def ingress_serves_every_path(world: Attempt) -> Iterator[Verdict]:
             if path["pathType"] != "Exact":
                 prefixes.append(path.get("path", "/"))
     hint = "A backend has the Service's name and `port`, not the Pod's."
-    yield expect_equal(backends, {"rolls:80"}, hint=hint, final=True)
+    yield expect_equal(backends, {"shop:80"}, hint=hint, final=True)
     yield expect(
         "/" in prefixes,
         expected="every path",
@@ -843,26 +832,26 @@ def ingress_serves_every_path(world: Attempt) -> Iterator[Verdict]:
         final=True,
     )
     url = world.read("lab kube service ingress-nginx/ingress-nginx-controller").split()[0]
-    yield expect_output(world.run(f'curl -sS -m 5 -H "Host: rolls.test" {url}/hostname'), "rolls")
+    yield expect_output(world.run(f'curl -sS -m 5 -H "Host: shop.test" {url}/hostname'), "shop")
 
 
 # -- Part 17.5 ------------------------------------------------------------------------------------
 
 
 chapter.step(
-    "bakery again",
+    "warehouse again",
     waits=[
-        for_namespace("bakery").before_line("run rolls"),
+        for_namespace("warehouse").before_line("run stock"),
         Wait(
-            "the bakery's Service to answer",
-            "kubectl exec shop -- timeout 2 wget -qO- http://prices.bakery/hostname",
-            until="^rolls",
+            "the Service stock to answer",
+            "kubectl exec shop -- timeout 2 wget -qO- http://stock.warehouse/hostname",
+            until="^stock",
         ).after_cell(),
     ],
 )
 
 
-# The shop requests one page from `prices.bakery.svc.cluster.local`. How many DNS queries does …
+# The shop requests one page from `stock.warehouse.svc.cluster.local`. How many DNS queries does …
 step = chapter.step(
     "dns queries",
     waits=[
@@ -874,7 +863,7 @@ step = chapter.step(
             timeout_s=90,
         ).before_line("%kubectl exec shop"),
         Wait(
-            "the log", "kubectl -n kube-system logs -l k8s-app=kube-dns", until="bakery.*NOERROR"
+            "the log", "kubectl -n kube-system logs -l k8s-app=kube-dns", until="warehouse.*NOERROR"
         ).before_line("logs -l"),
     ],
 )
@@ -882,7 +871,7 @@ step = chapter.step(
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    queries = re.findall(r" IN prices\.bakery\.", world.output)
+    queries = re.findall(r" IN stock\.warehouse\.", world.output)
     return "eight or more" if len(queries) >= 8 else None
 
 
@@ -897,14 +886,14 @@ step = chapter.step(
 )
 
 
-def frugal_ndots(world: Attempt) -> int:
-    value = dig(world.object("pods", "frugal"), "spec", "dnsConfig", "options", 0, "value")
+def tuned_ndots(world: Attempt) -> int:
+    value = dig(world.object("pods", "tuned"), "spec", "dnsConfig", "options", 0, "value")
     return int(value) if str(value).isdecimal() else 1
 
 
 @step.check(title="api.example.com is first tried as it is", wrong=['"3"'])
 def skips_endings(world: Attempt) -> Verdict:
-    ndots = frugal_ndots(world)
+    ndots = tuned_ndots(world)
     return expect(
         ndots <= 2,
         expected="no endings for a name with two dots",
@@ -912,21 +901,21 @@ def skips_endings(world: Attempt) -> Verdict:
     )
 
 
-@step.check(title="prices.bakery is first tried with the endings", wrong=['"1"'])
+@step.check(title="stock.warehouse is first tried with the endings", wrong=['"1"'])
 def keeps_endings(world: Attempt) -> Verdict:
     return expect(
-        frugal_ndots(world) > 1,
+        tuned_ndots(world) > 1,
         expected="endings for a name with one dot",
         found="it is tried as it is",
         hint="Some programs, such as this `wget`, then never try the endings.",
     )
 
 
-# %kubectl exec frugal -- wget -qO- http://prices.default.svc.cluster.local/hostname
+# %kubectl exec tuned -- wget -qO- http://prices.default.svc.cluster.local/hostname
 chapter.step(
     "fewer queries",
     waits=[
-        Wait("the Pod to start", "kubectl get pod frugal", until="Running"),
+        Wait("the Pod to start", "kubectl get pod tuned", until="Running"),
         Wait(
             "the log", "kubectl -n kube-system logs -l k8s-app=kube-dns", until="{client}:.*AAAA"
         ).before_line("logs -l"),
@@ -934,28 +923,19 @@ chapter.step(
 )
 
 
-# %kubectl create namespace cafe
-chapter.step(
-    "cafe",
-    waits=[
-        for_namespace("cafe").before_line("run till"),
-        Wait("the till to start", "kubectl -n cafe logs till", until="listens").after_cell(),
-    ],
-)
-
-ALIAS = "%kubectl -n cafe create service externalname prices --external-name"
+ALIAS = "%kubectl -n warehouse create service externalname prices --external-name"
 FULL_NAME = "prices.default.svc.cluster.local"
 
 step = chapter.step(
     "Task 17.5",
-    hint="Which full name does the till look up when it asks for `prices`? Something must exist "
+    hint="Which full name does `stock` look up when it asks for `prices`? Something must exist "
     "under that name.",
     right=[
         f"""
         %%kubectl apply -f -
         apiVersion: v1
         kind: Service
-        metadata: {{name: prices, namespace: cafe}}
+        metadata: {{name: prices, namespace: warehouse}}
         spec: {{type: ExternalName, externalName: {FULL_NAME}.}}
         """
     ],
@@ -963,12 +943,12 @@ step = chapter.step(
 
 
 @step.check(
-    title="the name prices exists for the till",
-    wrong=[f"%kubectl create service externalname till --external-name {FULL_NAME}"],
+    title="the name prices exists for stock",
+    wrong=[f"%kubectl create service externalname alias --external-name {FULL_NAME}"],
 )
-def cafe_has_service(world: Attempt) -> Verdict:
+def has_local_name(world: Attempt) -> Verdict:
     hint = "A short name is looked up in the client's own namespace."
-    return expect_object(world, "services", "prices", "cafe", hint=hint)
+    return expect_object(world, "services", "prices", "warehouse", hint=hint)
 
 
 @step.check(
@@ -978,10 +958,10 @@ def cafe_has_service(world: Attempt) -> Verdict:
         "The target of an alias may be any name in DNS, also that of another Service.",
         "`%kubectl create service externalname --help` has an example.",
     ),
-    wrong=["%kubectl -n cafe create service clusterip prices --tcp 80:8080"],
+    wrong=["%kubectl -n warehouse create service clusterip prices --tcp 80:8080"],
 )
 def is_alias(world: Attempt) -> Verdict:
-    spec = world.object("services", "prices", "cafe")["spec"]
+    spec = world.object("services", "prices", "warehouse")["spec"]
     hint = "A list of addresses is out of date after the next rollout."
     if spec.get("selector"):
         hint = "A selector finds only Pods in the Service's own namespace."
@@ -994,13 +974,13 @@ def is_alias(world: Attempt) -> Verdict:
 
 
 @step.check(
-    title="a prices Pod answers the till",
+    title="a prices Pod answers stock",
     wait_s=15,
     hint="The full name is `SERVICE.NAMESPACE.svc.cluster.local`.",
     wrong=[f"{ALIAS} prices.default"],
 )
-def answers_till(world: Attempt) -> Iterator[Verdict]:
-    target = world.object("services", "prices", "cafe")["spec"]["externalName"]
+def answers_stock(world: Attempt) -> Iterator[Verdict]:
+    target = world.object("services", "prices", "warehouse")["spec"]["externalName"]
     yield expect(
         target.rstrip(".").endswith(".svc.cluster.local"),
         expected="the full name of a Service",
@@ -1008,4 +988,4 @@ def answers_till(world: Attempt) -> Iterator[Verdict]:
         final=True,
         hint="The DNS server follows the alias, and it does not add the endings of `search`.",
     )
-    yield expect_prices(world, "-n cafe till", "prices")
+    yield expect_prices(world, "-n warehouse stock", "prices")
