@@ -1,7 +1,7 @@
 """The requirements, waits and outcomes of chapter 23, and the answers that test them."""
 
+import json
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import yaml
@@ -9,7 +9,6 @@ import yaml
 from labkit.checks import (
     Attempt,
     Chapter,
-    Missing,
     Verdict,
     Wait,
     dig,
@@ -18,6 +17,7 @@ from labkit.checks import (
     expect_in,
     expect_object,
     expect_output,
+    selector_matches,
 )
 
 chapter = Chapter()
@@ -25,19 +25,13 @@ chapter.retire("4170347e")
 chapter.retire("4dc2715d 5d31e6b1 7605b986 9adfb01f f85c06c2")
 chapter.retire("61366c97")
 chapter.retire("e71e7014")
+chapter.retire("143b40da 326fe05e 369c8931 d17b9d70")
 
 
 def rome(world: Attempt) -> dict[str, Any]:
     """Return the manifests that the overlay produces, by kind."""
     manifests = yaml.safe_load_all(world.read("kubectl kustomize rome"))
     return {manifest["kind"]: manifest for manifest in manifests if manifest}
-
-
-def berlin_value(*path: str) -> Any:
-    try:
-        return dig(yaml.safe_load(Path("berlin.yaml").read_bytes()), *path)
-    except (OSError, yaml.YAMLError) as error:
-        raise Missing("a YAML file berlin.yaml", found=str(error)) from None
 
 
 def shop_spec(world: Attempt, name: str) -> Any:
@@ -111,30 +105,78 @@ def rome_port(world: Attempt) -> str:
 SET_VARIABLE = "configMapGenerator: [{name: settings, behavior: merge, literals: [PORT=9000]}]"
 MOVE_PORT = operation("replace", "ports/0/containerPort", "9000")
 
+BASE = "resources: [../base]\n"
+PREFIX = "namePrefix: rome-\n"
+LABELS = "labels: [{pairs: {city: rome}, includeSelectors: true}]\n"
+ROME = BASE + PREFIX + LABELS
+ON_9000 = f"{SET_VARIABLE}\n{json_patch(MOVE_PORT)}"
+MOVE_PROBE = operation("replace", "readinessProbe/httpGet/port", "9000")
+
 step = chapter.step(
     "Task 23.1",
-    hint="What decides where the program listens, and what decides where the probe connects? "
+    hint="Take one need at a time: the name, the selector, and the port. Paris has the first two. "
     "`%kubectl kustomize rome` shows your result.",
-    right=[json_patch(MOVE_PORT, operation("add", "env", '[{"name": "PORT", "value": "9000"}]'))],
+    right=[
+        ROME
+        + json_patch(MOVE_PORT, operation("add", "env", '[{"name": "PORT", "value": "9000"}]')),
+        BASE
+        + PREFIX
+        + LABELS.replace("city", "site")
+        + f"{SET_VARIABLE}\n{json_patch(MOVE_PROBE)}",
+    ],
 )
 
 
 @step.check(
     title="the overlay produces valid manifests",
     wrong=[
-        SET_VARIABLE.replace("behavior: merge, ", ""),
-        json_patch(operation("add", "env", '[{"name": "PORT", "value": 9000}]')),
+        PREFIX + LABELS + ON_9000,
+        ROME + SET_VARIABLE.replace("behavior: merge, ", ""),
+        ROME + json_patch(operation("add", "env", '[{"name": "PORT", "value": 9000}]')),
     ],
 )
 def is_valid(world: Attempt) -> Iterator[Verdict]:
-    yield expect_output(world.run("kubectl apply -k rome --dry-run=server"))
+    hint = "An overlay lists its base under `resources`, with a path from its own directory."
+    yield expect_output(world.run("grep base rome/kustomization.yaml"), "../base", hint=hint)
+    result, hint = world.run("kubectl apply -k rome --dry-run=server"), ""
+    if "behavior must be" in result.output:
+        hint = "The base already has this ConfigMap. To change it, add `behavior: merge`."
+    elif "string" in result.output:
+        hint = "A variable's value is text, so put the number in quotes."
+    yield expect_output(result, hint=hint)
     yield expect_in("Deployment", list(rome(world)), hint="List `../base` under `resources`.")
+
+
+@step.check(
+    title="rome-shop selects only its own Pods",
+    wrong=[
+        BASE + LABELS + ON_9000,
+        BASE + PREFIX + ON_9000,
+        ROME.replace(", includeSelectors: true", "") + ON_9000,
+        ROME.replace("city: rome", "city: paris") + ON_9000,
+    ],
+)
+def is_separate(world: Attempt) -> Iterator[Verdict]:
+    deployment = rome(world)["Deployment"]
+    hint = "The base's Deployment is named `shop`. `namePrefix` goes before that name."
+    yield expect_equal(deployment["metadata"]["name"], "rome-shop", hint=hint)
+    selector = deployment["spec"]["selector"]
+    hint = "Every city's Pods have `app: shop`. Give Rome a label of its own, under `labels`."
+    if dig(deployment, "metadata", "labels"):
+        hint = "Rome's label needs its own value, and `includeSelectors` adds it to the selector."
+    for city in ("paris", "madrid"):
+        yield expect(
+            not selector_matches(selector, {"app": "shop", "city": city}),
+            expected="a selector for Rome's Pods only",
+            found=f"it also matches those with city={city}",
+            hint=hint,
+        )
 
 
 @step.check(
     title="the shop listens on port 9000",
     hint="The shop reads the variable `PORT`. How did Paris change a variable?",
-    wrong=[json_patch(MOVE_PORT)],
+    wrong=[ROME + json_patch(MOVE_PORT)],
 )
 def listens_on_9000(world: Attempt) -> Verdict:
     hint = "`containerPort` describes a port. It does not change where a program listens."
@@ -147,7 +189,7 @@ def listens_on_9000(world: Attempt) -> Verdict:
         "The probe uses the port named `http`, and only a patch can change its number.",
         "In the path of a JSON Patch, the first item of a list is `0`.",
     ),
-    wrong=[SET_VARIABLE],
+    wrong=[ROME + SET_VARIABLE],
 )
 def probes_9000(world: Attempt) -> Verdict:
     container = first_container(world)
@@ -160,41 +202,72 @@ def probes_9000(world: Attempt) -> Verdict:
 # -- Part 23.2 ------------------------------------------------------------------------------------
 
 
+chapter.step(
+    "repository",
+    waits=[
+        Wait(
+            "the repository to start",
+            "docker exec charts python -c \"import socket; socket.create_connection(('127.0.0.1', "
+            "8000)); print('open')\"",
+            until="^open",
+            container="charts",
+        ).after_cell()
+    ],
+)
+
 step = chapter.step(
     "Task 23.2",
-    hint="A values file has the same structure as the chart's values.yaml.",
+    hint="The search shows which chart has Redis. `helm install` takes a name for the release, "
+    "and then the chart.",
     mistakes={
-        r"shop\.greeting": (
-            "Dots work only with `--set`. In a file, nest `greeting` under `shop`."
-        ),
-        "=": "A values file is YAML: write `key: value`.",
+        r"install +\S+ +keystore": "Put the repository's name before the chart's: `company/NAME`.",
+        r"--version[ =]8": "`--version` takes the CHART VERSION, and not the APP VERSION.",
     },
-    right=['{shop: {greeting: "Hallo"}, replicas: 2}'],
+    right=[
+        "%helm upgrade --install redis company/keystore --wait --timeout 60s",
+        "%helm install --repo http://127.0.0.1:{port} redis keystore",
+    ],
+    failing=["%helm install redis keystore", "%helm install redis company/keystore --version 8"],
 )
 
 
-@step.check(title="replicas is 2", wrong=["replicas=2"])
-def sets_replicas(world: Attempt) -> Verdict:
-    return expect_equal(
-        str(berlin_value("replicas") or "not set"),
-        "2",
-        hint="A values file is YAML, with the same structure as the chart's `values.yaml`.",
+def releases(world: Attempt, chart: str) -> list[str]:
+    listed = json.loads(world.read("helm list -o json"))
+    return [release["name"] for release in listed if release["chart"].startswith(f"{chart}-")]
+
+
+@step.check(
+    title="the repository's chart for Redis is installed",
+    wrong=["%helm template redis company/keystore", "%helm install redis company/shop"],
+)
+def is_installed(world: Attempt) -> Verdict:
+    hint = "`helm template` only prints the manifests. `helm install` sends them to the cluster."
+    if set(releases(world, "shop")) - {"berlin"}:
+        hint = "That chart is your shop. Read the column DESCRIPTION of the search."
+    return expect(
+        releases(world, "keystore"),
+        expected="a release of a chart that runs Redis",
+        found="none",
+        look="%helm list",
+        hint=hint,
     )
 
 
 @step.check(
-    title="shop.greeting is Hallo",
-    wrong=["replicas: 2\ngreeting: Hallo", "replicas: 2\nshop.greeting: Hallo"],
+    title="Berlin's page /visits works", wait_s=60, wrong=["%helm install cache company/keystore"]
 )
-def sets_greeting(world: Attempt) -> Verdict:
-    greeting = berlin_value("shop", "greeting")
-    hint = ""
-    if greeting is None:
-        hint = (
-            "The template reads `.Values.shop.greeting`, so nest `greeting` under "
-            "`shop`. Helm ignores values that no template reads."
-        )
-    return expect_equal(greeting, "Hallo", hint=hint)
+def counts_visits(world: Attempt) -> Iterator[Verdict]:
+    names = releases(world, "keystore")
+    yield expect(
+        any(service["metadata"]["name"] == "redis" for service in world.objects("services")),
+        expected="a Service with the name redis",
+        found=f"the Service {', '.join(names)}",
+        final=True,
+        hint="This chart gives its Service the name of the release.",
+    )
+    request = "kubectl exec deployment/berlin -- wget -qO- localhost:8080/visits"
+    hint = "`%kubectl get pods` shows whether Redis is ready. The shop sends no password."
+    yield expect_output(world.run(request), "Visits:", hint=hint)
 
 
 def with_version(version: str) -> str:
