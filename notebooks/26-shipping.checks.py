@@ -27,13 +27,14 @@ from labkit.checks import (
 
 chapter = Chapter()
 chapter.retire("4e364d9d ac035e7c e9c0e1d9")
+chapter.retire("857136c0 e9f0b818")
 
 
 def container_of(deployment: Any) -> Any:
     return dig(deployment, "spec", "template", "spec", "containers", 0, default={})
 
 
-def expect_version(world: Attempt, app: str, version: str) -> Verdict:
+def expect_version(world: Attempt, app: str, version: str, hint: str = "") -> Verdict:
     return expect_all(
         [pod["metadata"]["name"] for pod in world.ready_pods(app)],
         lambda name: world.pod_exec(name, ["printenv", "VERSION"]).stdout.strip() == version,
@@ -41,6 +42,7 @@ def expect_version(world: Attempt, app: str, version: str) -> Verdict:
         describe=lambda name: f"another version in {name}",
         empty="no ready Pod",
         look=f"kubectl describe pods -l app={app}",
+        hint=hint,
     )
 
 
@@ -61,42 +63,6 @@ step = chapter.step(
 def _(world: Attempt) -> str | None:
     is_refused = re.search(r"Failed to pull.*(auth|denied)", world.output)
     return "no, the pull is refused" if is_refused else None
-
-
-SECRET = "docker-registry registry --docker-username student"
-step = chapter.step(
-    "pull secret",
-    hint="Give the server, the user and the password of the `docker login` above.",
-    right=[
-        (
-            "generic registry --type kubernetes.io/dockerconfigjson "
-            "--from-file .dockerconfigjson=docker-config/config.json"
-        )
-    ],
-)
-
-
-@step.check(
-    title="the Secret `registry` has the account for this registry",
-    wrong=[
-        SECRET + ' --docker-password "open sesame"',
-        SECRET + " --docker-password password --docker-server {registry}",
-    ],
-)
-def has_account(world: Attempt) -> Iterator[Verdict]:
-    secret = world.object("secrets", "registry")
-    yield expect_equal(secret.get("type"), "kubernetes.io/dockerconfigjson")
-    config = json.loads(base64.b64decode(secret["data"][".dockerconfigjson"]))
-    accounts = dig(config, "auths", default={})
-    servers = {re.sub(r"^https?://|/$", "", server): accounts[server] for server in accounts}
-    registry = world.variables["registry"]
-    yield expect_in(registry, list(servers), hint="`--docker-server` names the registry.")
-    yield expect(
-        dig(servers, registry, "auth") == base64.b64encode(b"student:open sesame").decode(),
-        expected="the account that you logged in with",
-        found="another user or password",
-        hint="The password has a space, so put it in quotes.",
-    )
 
 
 chapter.step(
@@ -177,24 +143,6 @@ def runs_digest(world: Attempt) -> Iterator[Verdict]:
         re.sub(r":[\w.-]+@", "@", image), pushed, hint="Copy the digest that `docker push` printed."
     )
     yield eventually(lambda: expect_version(world, "trial", "2"), 45)
-
-
-step = chapter.step(
-    "Task 26.1b",
-    hint="The script takes two arguments: `{registry}` and the version.",
-    right=["sh ./publish.sh {registry} 1"],
-    failing=["sh publish.sh 1"],
-)
-
-
-def first_release(world: Attempt) -> str:
-    return str(dig(world.image(f"{world.variables['registry']}/shop:1"), "RepoDigests", 0))
-
-
-@step.check(title="the file has the digest of version 1", wrong=["sh publish.sh {registry} 2"])
-def records_digest(world: Attempt) -> Verdict:
-    digest = first_release(world).rpartition("@")[2]
-    return expect_output(world.run("cat deploy/kustomization.yaml"), digest)
 
 
 # -- Part 26.2 ------------------------------------------------------------------------------------
@@ -357,15 +305,109 @@ def _(world: Attempt) -> str | None:
     return "both" if "name: DEBUG" in world.output else "only the replica"
 
 
-chapter.step(
-    "release under load", waits=[Wait("the change by hand", ROLLOUT, until="successfully")]
+TEST, PUBLISH = "sh test.sh", 'sh publish.sh "$1" "$2"'
+APPLY, AWAIT = "kubectl apply -k deploy", "kubectl rollout status deployment/shop"
+# The server never gets to these lines, so its Pods become ready. The test imports them.
+BROKEN_ORDERS = "\n\ndef post(path, text):\n    return 500, 'broken'\n"
+
+
+def script(*lines: str) -> str:
+    return "\n".join(("set -eu", *lines))
+
+
+step = chapter.step(
+    "Task 26.3a",
+    hint="There are four steps. Two have a script already, and the other two are `kubectl` "
+    "commands from part 2. `publish.sh` shows how a script reads its arguments.",
+    right=[
+        f"{TEST} && {PUBLISH} && {APPLY} && {AWAIT}",
+        (
+            f"#!/bin/sh\nif ! {TEST}; then echo 'The test failed'; exit 1; fi\n"
+            f'sh ./publish.sh "$@" || exit\n'
+            "kubectl kustomize deploy | kubectl apply -f - || exit\n"
+            "kubectl rollout status deploy shop --timeout 2m"
+        ),
+    ],
 )
+
+
+def run_pipeline(world: Attempt, *, appended: str = "") -> tuple[str, ExecResult]:
+    """Run the pipeline on a copy of the files, as the Git hook does. Return its new version too."""
+    version = f"check-{uuid.uuid4().hex[:6]}"
+    with TemporaryDirectory(prefix="check-", dir=".") as directory:
+        world.read(f"sh -c 'cp -r shop deploy *.sh {directory}'")
+        with Path(directory, "shop/shop.py").open("a") as file:
+            file.write(appended)
+        registry = world.variables["registry"]
+        return version, world.run(f"sh -c 'cd {directory} && sh pipeline.sh {registry} {version}'")
+
+
+@step.check(
+    title="code that fails the test is not released",
+    wrong=[
+        script(PUBLISH, APPLY, AWAIT),
+        script(PUBLISH, APPLY, TEST),
+        f"{TEST}\n{PUBLISH}\n{APPLY}",
+        f"{TEST} || exit 0\n{PUBLISH}\n{APPLY}",
+    ],
+)
+def stops_at_failed_test(world: Attempt) -> Iterator[Verdict]:
+    image = container_of(shop(world))["image"]
+    _, result = run_pipeline(world, appended=BROKEN_ORDERS)
+    hint = "Run `test.sh` before you publish and apply."
+    if "AssertionError" in result.output and not result.exit_code:
+        hint = "The test failed, but a script continues after an error, unless it has `set -e`."
+    yield expect(
+        container_of(shop(world))["image"] == image,
+        expected="the Deployment keeps its image",
+        found="it has the broken shop",
+        hint=hint,
+    )
+    yield expect(
+        result.exit_code,
+        expected="the pipeline fails",
+        found="it exits with 0",
+        hint="The exit code tells the caller that nothing was released, so it must not be 0.",
+    )
+
+
+@step.check(
+    title="good code runs in every Pod when the pipeline ends",
+    wrong=[
+        script(TEST, "sh publish.sh", APPLY, AWAIT),
+        script(TEST, PUBLISH, AWAIT),
+        script(TEST, PUBLISH.replace('"$2"', "2"), APPLY, AWAIT),
+        script(TEST, PUBLISH, APPLY),
+    ],
+)
+def releases_good_code(world: Attempt) -> Iterator[Verdict]:
+    image = container_of(shop(world))["image"]
+    version, result = run_pipeline(world)
+    rollout = world.run(ROLLOUT)
+    hint = ""
+    if re.search("parameter not set|unbound variable", result.output):
+        hint = '`publish.sh` needs both arguments. In your script, they are `"$1"` and `"$2"`.'
+    yield expect_output(result, hint=hint)
+    released = container_of(shop(world))["image"]
+    yield expect(
+        released != image and "@sha256:" in released,
+        expected="a new digest in the Deployment",
+        found=released,
+        hint="`publish.sh` only writes the digest into a file. Then apply `deploy`, with `-k`.",
+    )
+    hint = "`apply` returns at once, even if no new Pod will ever start. Wait for the rollout."
+    yield expect_output(rollout, "successfully", hint=hint)
+    hint = 'Pass the version that your script gets, `"$2"`, to `publish.sh`.'
+    yield expect_version(world, "shop", version, hint=hint)
+
+
+chapter.step("release under load", waits=[Wait("the last rollout", ROLLOUT, until="successfully")])
 
 
 @chapter.step("failed test").outcome
 def _(world: Attempt) -> str | None:
     is_shared = "main -> main" in world.output and "rejected" not in world.output
-    is_stopped = "SyntaxError" in world.output and "Releasing" not in world.output
+    is_stopped = "SyntaxError" in world.output and "Released" not in world.output
     return "the commit is shared, but not released" if is_shared and is_stopped else None
 
 
@@ -396,7 +438,7 @@ def expect_released(world: Attempt) -> Iterator[Verdict]:
             versions == {commit},
             expected=f"the commit {commit} in each Pod",
             found=", ".join(sorted(versions)) or "no ready Pod",
-            hint="Only the hook releases. If it stopped, the push printed why, after `remote:`.",
+            hint="Only the pipeline releases. If it stopped, the push says why, after `remote:`.",
         )
 
     yield eventually(runs_commit, 10)
@@ -412,7 +454,7 @@ def expect_greeting(world: Attempt, hint: str) -> Verdict:
 
 GREET = "!echo 'ENV MESSAGE=Welcome!' >> shop/Dockerfile"
 step = chapter.step(
-    "Task 26.3a",
+    "Task 26.3b",
     hint="Save the file. Then commit and push, as in the experiment with the syntax error.",
     right=[f"{GREET}\n!git add shop && git commit -m Greet && git push origin main"],
     # The edit stays in the file, so that the next attempt has something to commit.
@@ -861,7 +903,8 @@ def with_statements(insert: str, select: str) -> str:
 
 step = chapter.step(
     "Task 26.6b",
-    hint="`INSERT` needs one column and one value. `SELECT` needs no `coalesce` any more.",
+    hint="Look at the two lines with `+` in the diff above. `INSERT` now needs one column and one "
+    "value, and `SELECT` needs no `coalesce`.",
     right=[with_statements("name", "bookings.name guest")],
 )
 

@@ -21,7 +21,7 @@ BROKEN_ON_PURPOSE = {
     ("Task 18.1a", "shop"): "the next cell shows its outdated variable, which a restart renews",
     ("Task 18.4", "audit"): "the task asks that it cannot change the orders",
     ("Task 19.1", "butcher"): "it is the example of a crash",
-    ("Task 26.3a", "shop"): "its push also releases the bad commit, which the next task reverts",
+    ("Task 26.3b", "shop"): "its push also releases the bad commit, which the next task reverts",
     ("09-compose", "bakery-kitchen"): "the task asks that it cannot change the orders",
 }
 """The reason, by task or exercise and the start of the shop's name."""
