@@ -334,7 +334,7 @@ step = chapter.step(
     premises=[KUBE_2_IS_IN],
     hint="A Deployment has the `apiVersion` and the fields of the ReplicaSet in part 1.",
     mistakes={"apiVersion: *v1": "Deployments are in the API group `apps`: write `apps/v1`."},
-    right=[SHOP.replace("name: http, ", "")],
+    right=[SHOP, SHOP.replace("labels: {app: shop}", "labels: {app: shop, tier: web}")],
     failing=[SHOP.replace("apps/v1", "v1")],
 )
 
@@ -346,7 +346,8 @@ step = chapter.step(
 def asks_for_four(world: Attempt) -> Iterator[Verdict]:
     spec = shop_spec(world)
     yield expect_equal(spec["replicas"], 4, hint="Set `replicas`, which is 1 by default.")
-    yield expect_equal(dig(spec, "template", "metadata", "labels", "app"), "shop")
+    hint = "`-l app=shop` finds Pods by a label, which they get from the template."
+    yield expect_equal(dig(spec, "template", "metadata", "labels", "app"), "shop", hint=hint)
 
 
 @step.check(
@@ -355,16 +356,23 @@ def asks_for_four(world: Attempt) -> Iterator[Verdict]:
 def runs_version_1(world: Attempt) -> Verdict:
     containers = shop_spec(world)["template"]["spec"]["containers"]
     images = {container["name"]: container["image"] for container in containers}
-    return expect_equal(images, {"shop": "shop:1"})
+    hint = "Later cells find the container by its name, `shop`. Version 1 is the image `shop:1`."
+    return expect_equal(images, {"shop": "shop:1"}, hint=hint)
 
 
 @step.check(
-    title="it declares port 8080, and the Pods start", wait_s=30, wrong=[SHOP.replace("8080", "80")]
+    title="the Pods start",
+    wait_s=30,
+    wrong=[SHOP.replace("ports:", "imagePullPolicy: Always, ports:")],
 )
 def starts_four(world: Attempt) -> Iterator[Verdict]:
-    ports = [port["containerPort"] for port in shop_container(world).get("ports", [])]
-    hint = "List the `containerPort` under `ports`."
-    yield expect(8080 in ports, expected=8080, found=ports or "none", hint=hint, final=True)
+    yield expect(
+        shop_container(world)["imagePullPolicy"] != "Always",
+        expected="the image that you have built",
+        found="the node must pull it",
+        final=True,
+        hint="No registry has this image. Leave `imagePullPolicy` out.",
+    )
     ready = dig(world.object("deployments.apps", "shop"), "status", "readyReplicas", default=0)
     yield expect_equal(f"{ready} ready", "4 ready", look="%kubectl describe pods -l app=shop")
 
@@ -627,45 +635,6 @@ def _(world: Attempt) -> str | None:
     return "about half" if 0.35 <= share < 0.65 else None
 
 
-# Gap: %kubectl patch service shop -p "spec: {selector: {____}}"
-step = chapter.step(
-    "switch selector",
-    hint="`%kubectl get pods --show-labels` shows which label differs between the versions.",
-    mistakes={
-        "stable": "That selects the old Pods.",
-        "=": "The patch is YAML, so write KEY: VALUE.",
-    },
-    undo=[
-        (
-            'kubectl patch service shop --type json -p \'[{"op": "replace", "path": '
-            '"/spec/selector", "value": {"app": "shop"}}]\''
-        )
-    ],
-    right=["app: shop, track: canary"],
-)
-
-
-@step.check(
-    title="the Service selects only the Pods of version 3",
-    wrong=["track: stable", "track=canary", "version: three", "app: shop"],
-)
-def selects_version_3(world: Attempt) -> Verdict:
-    labels = world.object("services", "shop")["spec"].get("selector", {})
-    selector = ",".join(f"{key}={value}" for key, value in labels.items())
-    pods = [
-        pod
-        for pod in world.objects("pods")
-        if labels.items() <= pod["metadata"].get("labels", {}).items()
-    ]
-    images = {pod["spec"]["containers"][0]["image"] for pod in pods}
-    return expect_equal(
-        images,
-        {"shop:3"},
-        look=f"%kubectl get pods -l {selector}",
-        hint="`%kubectl get pods --show-labels` shows which label differs between the versions.",
-    )
-
-
 # %kubectl exec client -- sh -c 'for i in $(seq 50); do wget -qO- shop 2>&1 & done; wait' | …
 chapter.step(
     "switched requests",
@@ -780,25 +749,7 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-step = chapter.step(
-    "monitor repair",
-    hint="`%kubectl set env --help` has an example that removes a variable.",
-    waits=MONITORS_TO_START,
-    undo=["kubectl apply -f monitor-2.yaml"],
-    right=["set env ds monitor VERSION-"],
-)
-
-
-@step.check(title="the image decides the version", wrong=["set env ds/monitor VERSION=2"])
-def has_no_override(world: Attempt) -> Verdict:
-    pod = world.object("daemonsets.apps", "monitor")["spec"]["template"]["spec"]
-    names = [variable["name"] for variable in pod["containers"][0].get("env", [])]
-    return expect(
-        "VERSION" not in names,
-        expected="a template without VERSION",
-        found="it still sets that variable",
-        hint="Any value would be wrong again after the next release. Remove it with `VERSION-`.",
-    )
+chapter.step("monitor repair", waits=MONITORS_TO_START)
 
 
 step = chapter.step(

@@ -17,6 +17,7 @@ from labkit.checks import (
     expect_in,
     expect_output,
     expect_pod_running,
+    parse_quantity,
     selector_matches,
 )
 
@@ -26,6 +27,7 @@ chapter.retire("2fb5153a")
 chapter.retire("10c185e2 1de60cc5 1e538de7 35f5bef3 3d5110c5 70675836 76088ba2 89a31db3 aa3b6e88")
 chapter.retire("b673dd1a d01173d3 d755dbb2 e705777f eb8dabd5 f19db590")
 chapter.retire("32ddbb4b 85cf0715 d5d469a0 e37c4ed6")
+chapter.retire("612bbc5d 6d7a988f c07b5e19")
 
 
 def variables_of_login(world: Attempt) -> dict[str, Any]:
@@ -311,6 +313,73 @@ def _(world: Attempt) -> str | None:
     return None
 
 
+CLAIM = """apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: orders}
+spec:
+  accessModes: [ReadWriteOnce]
+  resources: {requests: {storage: 20M}}"""
+
+step = chapter.step(
+    "Task 18.3a",
+    hint="Each dot in `resources.requests.storage` is one more level of indentation. "
+    "`%kubectl explain pvc.spec` describes the fields.",
+    mistakes={
+        r"kind: PersistentVolume\s": "That kind is the storage itself. You need a claim.",
+        r"resources\.requests": "In a manifest, write each of the three words on its own line.",
+        r"accessModes: *Read": "`accessModes` is a list, also with one item: `[ReadWriteOnce]`.",
+    },
+    right=[CLAIM, CLAIM.replace("20M", "1Gi") + "\n  volumeMode: Filesystem"],
+    failing=[
+        CLAIM.replace("VolumeClaim", "Volume"),
+        CLAIM.replace("resources: {requests: {storage: 20M}}", "resources.requests.storage: 20M"),
+        CLAIM.replace("[ReadWriteOnce]", "ReadWriteOnce"),
+    ],
+)
+
+
+def orders_spec(world: Attempt) -> Any:
+    return world.object("persistentvolumeclaims", "orders")["spec"]
+
+
+@step.check(
+    title="the claim orders has room for the orders",
+    wrong=[CLAIM.replace("20M", "1Mi"), CLAIM.replace("20M", "20m")],
+)
+def has_room(world: Attempt) -> Verdict:
+    size = orders_spec(world)["resources"]["requests"]["storage"]
+    hint = "10,000 orders of 1,000 bytes are 10 MB."
+    if size.endswith("m") or size.isdecimal():
+        hint = "`Mi` means mebibytes, and `m` thousandths of a byte. A plain number means bytes."
+    return expect(parse_quantity(size) >= 10**7, expected="10 MB or more", found=size, hint=hint)
+
+
+@step.check(
+    title="it would work in any cloud",
+    wrong=[
+        CLAIM.replace("Once", "Many"),
+        f"{CLAIM}\n  storageClassName: fast",
+        f"{CLAIM}\n  storageClassName: standard",
+    ],
+)
+def is_portable(world: Attempt) -> Iterator[Verdict]:
+    modes = orders_spec(world)["accessModes"]
+    yield expect(
+        modes in (["ReadWriteOnce"], ["ReadWriteOncePod"]),
+        expected="an access mode for one writer",
+        found=", ".join(modes),
+        hint="One Pod runs on one node, and must write. Few disks allow several nodes.",
+    )
+    # The API server adds the default class, so only the file shows whether the learner named one.
+    named = re.search(r"(?m)^[^#\n]*(storageClassName.*)", world.run("cat claim.yaml").stdout)
+    yield expect(
+        not named,
+        expected="no class in claim.yaml",
+        found=named[1] if named else "",
+        hint="Another cluster may have no class of that name. Without one, you get the default.",
+    )
+
+
 # %kubectl get storageclass,pvc,pv
 chapter.step(
     "list claims", waits=[Wait("the provisioner", "kubectl get pvc orders", until="Bound")]
@@ -452,14 +521,8 @@ def _(world: Attempt) -> str | None:
     return "db-0, with the old volume" if "tea" in world.output.splitlines() else None
 
 
-# Gap: %kubectl exec client -- timeout 5 wget -qO- http://____:8080/hostname
-step = chapter.step(
+chapter.step(
     "pod dns name",
-    hint="The form is POD.SERVICE. `%kubectl get pods,services` shows both names.",
-    mistakes={
-        "^db-1$": "The name of a Pod alone is not in DNS. Add the name of the Service.",
-        "db-2": "Ordinals start at 0, so the second replica is `db-1`.",
-    },
     waits=[
         Wait(
             "the cluster DNS",
@@ -468,25 +531,7 @@ step = chapter.step(
             until="^db-1",
         )
     ],
-    right=["db-1.db.default.svc.cluster.local"],
-    failing=["db-1", "db-2.db"],
 )
-
-
-@step.check(title="the name always leads to the second replica", wrong=["db-0.db", "db"])
-def second_replica_answers(world: Attempt) -> Iterator[Verdict]:
-    name = world.typed.strip()
-    yield expect(
-        name.split(".")[0] != "db",
-        expected="the name of one Pod",
-        found=name,
-        hint="The name of the Service resolves to all its Pods. Put the name of one Pod before it.",
-    )
-    yield expect_in(
-        "db-1",
-        world.output.splitlines(),
-        hint="The form is `POD.SERVICE`, and ordinals start at 0.",
-    )
 
 
 def mount(claim: str, options: str = "mountPath: /data, readOnly: true") -> str:
@@ -498,8 +543,8 @@ def mount(claim: str, options: str = "mountPath: /data, readOnly: true") -> str:
 
 step = chapter.step(
     "Task 18.4",
-    hint="What has outlived the StatefulSet, and which replica took the order? The Pod `till` in "
-    "part 2 mounts a volume that it cannot change.",
+    hint="What has outlived the StatefulSet, and which replica took the order? The Pod "
+    "`checkout` in part 2 mounts a volume that it cannot change.",
     right=[mount("data-db-0, readOnly: true", "mountPath: /data")],
 )
 

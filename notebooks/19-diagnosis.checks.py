@@ -17,6 +17,7 @@ from labkit.checks import (
     expect_output,
     expect_pod_running,
     parse_quantity,
+    selector_matches,
 )
 
 chapter = Chapter()
@@ -25,6 +26,7 @@ chapter.retire("82530b56")
 chapter.retire("10891091 16246b97 26cc704b 69fd1a59 756de26c 810af0c2 8bb4910b a3919915")
 chapter.retire("baker-ready c01173fb c17f39f3 d1819ef8 dbf9be1f sleepers-ready")
 chapter.retire("b9d1db20")
+chapter.retire("9b3f6d5f b7570a5d")
 
 
 def sleepers_resource(world: Attempt, kind: str, resource: str) -> Any:
@@ -56,33 +58,9 @@ chapter.step(
 )
 
 
-# Gap: %kubectl ____
-step = chapter.step(
-    "butcher logs",
-    hint="Find its status in the table above.",
-    mistakes={
-        "describe": (
-            "describe shows the state and events of a Pod, not the output of its process."
-        ),
-        "exec|attach": (
-            "That needs a running container, and this one keeps exiting. Its output is stored, "
-            "however."
-        ),
-    },
-    waits=[Wait("butcher to run", "kubectl logs butcher", until="corrupt")],
-    right=["logs pod/butcher"],
-    failing=["exec butcher -- true"],
+chapter.step(
+    "butcher logs", waits=[Wait("butcher to run", "kubectl logs butcher", until="corrupt")]
 )
-
-
-@step.check(title="you see what the process printed", wrong=["describe pod butcher"])
-def shows_log(world: Attempt) -> Verdict:
-    return expect(
-        "order book is corrupt" in world.output,
-        expected="the output of the process",
-        found="other text",
-        hint="The process starts and then exits, so it may have printed the reason.",
-    )
 
 
 # %kubectl describe pod grocer | tail -n 6
@@ -174,33 +152,6 @@ def _(world: Attempt) -> str | None:
     if (world.output.count("Running"), world.output.count("Pending")) == (3, 1):
         return "three"
     return None
-
-
-# Gap: %kubectl set resources deployment sleepers --requests cpu=____
-step = chapter.step(
-    "cpu request",
-    hint="One core is `1000m`. A small fraction of that is enough.",
-    mistakes={
-        r"^[1-9]\d*$": "A number without a unit means whole cores. Add `m` for millicores.",
-        "M": (
-            "`M` and `Mi` mean millions, and are used for memory. Millicores have a lowercase `m`."
-        ),
-    },
-    right=["0.05", "10m"],
-)
-
-
-@step.check(
-    title="each Pod requests some CPU, and at most a quarter of a core", wrong=["100", "100M"]
-)
-def requests_little(world: Attempt) -> Verdict:
-    request = sleepers_resource(world, "requests", "cpu") or "0"
-    return expect(
-        request.endswith("m") and int(request[:-1]) <= 250,
-        expected="1m to 250m",
-        found=request,
-        hint="One core is `1000m`. These Pods need a small fraction of that.",
-    )
 
 
 # %kubectl scale deployment sleepers --replicas 5
@@ -321,26 +272,48 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Gap: %kubectl create poddisruptionbudget shop --selector app=shop ____
+BUDGET = """apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: shop}
+spec:
+  maxUnavailable: 1
+  selector: {matchLabels: {app: shop}}"""
+
 step = chapter.step(
-    "disruption budget",
+    "Task 19.3a",
     hint="A budget sets either the minimum number of available Pods or the maximum number of "
-    "unavailable ones.",
+    "unavailable ones. `shop.yaml` has a selector for the shop's Pods.",
     mistakes={
-        "minAvailable": (
-            "That is the field in a manifest. Flags are lowercase, with hyphens between the words."
-        ),
-        "replicas": (
-            "A budget does not set the number of replicas. It sets how many of them must stay "
-            "available."
-        ),
+        "replicas": "A budget does not set the number of replicas, but how many must stay.",
+        r"selector:\W*app": "As in a Deployment, the labels go under `matchLabels`.",
     },
-    right=["--max-unavailable=1", "--min-available 50%"],
-    failing=["--minAvailable 1", "--replicas 1"],
+    right=[BUDGET, BUDGET.replace("maxUnavailable: 1", "minAvailable: 50%")],
+    failing=[
+        BUDGET.replace("maxUnavailable", "replicas"),
+        BUDGET.replace("{matchLabels: {app: shop}}", "{app: shop}"),
+    ],
 )
 
 
-@step.check(title="one Pod must stay available", wait_s=5, wrong=["--max-unavailable 2"])
+@step.check(
+    title="the budget shop selects the shop's Pods",
+    wrong=[BUDGET.replace("app: shop", "app: web"), BUDGET.rpartition("\n")[0]],
+)
+def selects_shop(world: Attempt) -> Verdict:
+    selector = world.object("poddisruptionbudgets.policy", "shop")["spec"].get("selector")
+    labels = world.object("deployments.apps", "shop")["spec"]["template"]["metadata"]["labels"]
+    hint = "A budget does not find its Pods by name. Without a `selector`, it protects nothing."
+    if selector:
+        hint = "`%kubectl get pods --show-labels` shows the labels to select."
+    return expect(
+        selector is not None and selector_matches(selector, labels),
+        expected="a selector that matches the shop's Pods",
+        found=selector or "no selector",
+        hint=hint,
+    )
+
+
+@step.check(title="one Pod must stay available", wait_s=5, wrong=[BUDGET.replace(": 1", ": 2")])
 def keeps_one(world: Attempt) -> Verdict:
     status = budget_status(world)
     kept = status.get("desiredHealthy", 0)
@@ -353,7 +326,9 @@ def keeps_one(world: Attempt) -> Verdict:
     )
 
 
-@step.check(title="one Pod may be evicted", wrong=["--min-available 2"])
+@step.check(
+    title="one Pod may be evicted", wrong=[BUDGET.replace("maxUnavailable: 1", "minAvailable: 2")]
+)
 def frees_one(world: Attempt) -> Verdict:
     return expect_equal(
         f"{budget_status(world)['desiredHealthy']} must stay",

@@ -21,11 +21,7 @@ chapter.retire("5fca57f6 a6f37a43")
 chapter.retire("d19a7e53 d1e4c93b ea7812e2")
 chapter.retire("3b9583fd")
 chapter.retire("eb1432c6")
-
-
-def granted_verbs(world: Attempt) -> list[str]:
-    role = world.object("roles.rbac.authorization.k8s.io", "secret-names", "payments")
-    return sorted({verb for rule in role["rules"] for verb in rule["verbs"]})
+chapter.retire("5982cad7 ad83483f")
 
 
 def security_level(world: Attempt, mode: str) -> Any:
@@ -112,39 +108,6 @@ def auditor_exists(world: Attempt) -> Verdict:
 # -- Part 21.2 ------------------------------------------------------------------------------------
 
 
-# Gap: %kubectl -n payments create role secret-names --resource secrets --verb ____
-step = chapter.step(
-    "list role",
-    hint="The verbs are those of the API, not kubectl's subcommands. One reads a single object, "
-    "and another reads a collection.",
-    mistakes={
-        "^get$": (
-            "The verb get reads one object by name. Without a name, kubectl get needs another verb."
-        ),
-        r"\*|,": "That grants more than one verb.",
-        "read": "There is no verb named read. The verbs that read are get, list and watch.",
-    },
-)
-
-
-@step.check(title="the Role allows listing Secrets", wrong=["get", "read"])
-def allows_listing(world: Attempt) -> Verdict:
-    verbs = granted_verbs(world)
-    return expect(
-        {"list", "*"} & set(verbs),
-        expected="the verb for a collection",
-        found=", ".join(verbs),
-        hint="One verb reads a single object, and another reads a collection.",
-    )
-
-
-@step.check(title="it allows nothing else", wrong=["get,list", "'*'", "list --resource pods"])
-def allows_nothing_else(world: Attempt) -> Iterator[Verdict]:
-    yield expect_equal(granted_verbs(world), ["list"], hint="Grant only one verb.")
-    role = world.object("roles.rbac.authorization.k8s.io", "secret-names", "payments")
-    yield expect_equal({name for rule in role["rules"] for name in rule["resources"]}, {"secrets"})
-
-
 # This Role does not allow `get` on Secrets. Can the status page read the password?
 step = chapter.step("list reveals secrets")
 
@@ -204,51 +167,61 @@ def expect_access(world: Attempt, request: str, *, allowed: bool, hint: str) -> 
     return expect_equal(f"{request}: {answer}", f"{request}: {expected}", hint=hint)
 
 
-CREATE = "%kubectl -n payments create"
-BIND_VIEW = f"{CREATE} rolebinding dana-views --user dana --clusterrole view"
+def binding(name: str, role_kind: str = "Role", kind: str = "RoleBinding") -> str:
+    return (
+        f"---\napiVersion: rbac.authorization.k8s.io/v1\nkind: {kind}\n"
+        f"metadata: {{name: dana-{name}}}\nsubjects: [{{kind: User, name: dana}}]\n"
+        f"roleRef: {{apiGroup: rbac.authorization.k8s.io, kind: {role_kind}, name: {name}}}\n"
+    )
 
 
 def grant(name: str, rule: str) -> str:
-    return f"{CREATE} role {name} {rule}\n{CREATE} rolebinding {name} --role {name} --user dana"
+    return (
+        f"---\napiVersion: rbac.authorization.k8s.io/v1\nkind: Role\n"
+        f"metadata: {{name: {name}}}\nrules: [{{apiGroups: [''], {rule}}}]\n{binding(name)}"
+    )
 
 
-GRANT_BANK = grant("bank", "--verb get --resource secrets --resource-name bank")
+BIND_VIEW = binding("view", "ClusterRole")
+GRANT_BANK = grant("bank", "resources: [secrets], resourceNames: [bank], verbs: [get]")
+GRANT_PODS = grant("pods", "resources: [pods, pods/log], verbs: [get, list, watch]")
 
 step = chapter.step(
     "Task 21.2",
-    hint="Permissions add up, so she can have several bindings. Which of her needs does a "
-    "built-in role cover, and which does it leave?",
-    right=[
-        grant("on-call", "--verb get,list --resource pods,pods/log,deployments") + f"\n{GRANT_BANK}"
-    ],
+    hint="You need rules, and a binding that gives them to her: `status.yaml` has both. Test the "
+    "result with `%kubectl auth can-i` and `--as dana`.",
+    right=[BIND_VIEW + GRANT_BANK, GRANT_PODS + GRANT_BANK],
 )
 
 
 @step.check(
-    title="dana can see the Deployments, Pods and logs of payments",
+    title="dana can see the Pods and logs of payments",
     wait_s=2,
     hint="A RoleBinding can grant a ClusterRole, such as `view`, in its own namespace.",
     wrong=[
-        BIND_VIEW.replace("--clusterrole", "--role"),
-        grant("on-call", "--verb get,list --resource pods,deployments"),
+        binding("view"),
+        GRANT_PODS.replace("kind: User", "kind: ServiceAccount"),
+        GRANT_PODS.replace("get, list, watch", "list"),
+        GRANT_PODS.replace(", pods/log", ""),
     ],
 )
 def sees_workloads(world: Attempt) -> Iterator[Verdict]:
-    hint = "Check the binding's namespace, its subject, and whether it names a Role or ClusterRole."
-    for request in ("list deployments.apps", "list pods", "get pods"):
-        yield expect_access(world, f"{request} -n payments", allowed=True, hint=hint)
-    hint = "Logs are a resource of their own."
+    hint = "Check that the binding names the `User` dana, and the right kind and name of role."
+    yield expect_access(world, "list pods -n payments", allowed=True, hint=hint)
+    hint = "`kubectl logs` first reads the one Pod by its name, which needs another verb."
+    yield expect_access(world, "get pods -n payments", allowed=True, hint=hint)
+    hint = "Logs are a resource of their own, `pods/log`."
     yield expect_access(world, "get pods --subresource log -n payments", allowed=True, hint=hint)
 
 
 @step.check(
     title="she can read the Secret bank",
     wait_s=2,
-    hint="She needs a Role of your own too. See `%kubectl create role --help`.",
+    hint="She needs a rule for `secrets`. See `%kubectl explain role.rules`.",
     wrong=[BIND_VIEW],
 )
 def reads_bank(world: Attempt) -> Verdict:
-    hint = "`view` leaves out all Secrets."
+    hint = "No rule allows it. The ClusterRole `view` leaves out all Secrets too."
     return expect_access(world, "get secrets/bank -n payments", allowed=True, hint=hint)
 
 
@@ -256,8 +229,8 @@ def reads_bank(world: Attempt) -> Verdict:
     title="she can read no other Secret",
     hint="A rule can be limited to objects with certain names.",
     wrong=[
-        BIND_VIEW.replace("clusterrole view", "clusterrole edit"),
-        f"{BIND_VIEW}\n{GRANT_BANK}\n" + grant("names", "--verb list --resource secrets"),
+        BIND_VIEW + GRANT_BANK.replace("resourceNames: [bank], ", ""),
+        BIND_VIEW + GRANT_BANK + grant("names", "resources: [secrets], verbs: [list]"),
     ],
 )
 def reads_no_other_secret(world: Attempt) -> Iterator[Verdict]:
@@ -270,7 +243,7 @@ def reads_no_other_secret(world: Attempt) -> Iterator[Verdict]:
 
 @step.check(
     title="she can change nothing",
-    wrong=[BIND_VIEW + "\n" + GRANT_BANK.replace("--verb get", "--verb '*'")],
+    wrong=[BIND_VIEW + GRANT_BANK.replace("[get]", "['*']")],
 )
 def changes_nothing(world: Attempt) -> Iterator[Verdict]:
     for row in world.read("kubectl auth can-i --list -n payments --as dana").splitlines()[1:]:
@@ -281,12 +254,13 @@ def changes_nothing(world: Attempt) -> Iterator[Verdict]:
                 set(verbs) <= {"get", "list", "watch"},
                 expected="only verbs that read",
                 found=f"{', '.join(verbs)} on {resource}",
+                hint="Only `get`, `list` and `watch` change nothing.",
             )
 
 
 @step.check(
     title="she sees no other namespace",
-    wrong=[BIND_VIEW.replace("rolebinding", "clusterrolebinding") + f"\n{GRANT_BANK}"],
+    wrong=[binding("view", "ClusterRole", "ClusterRoleBinding") + GRANT_BANK],
 )
 def sees_only_payments(world: Attempt) -> Iterator[Verdict]:
     hint = "The binding decides where a role applies. A ClusterRoleBinding applies everywhere."
