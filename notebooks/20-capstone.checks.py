@@ -28,6 +28,7 @@ chapter.retire("771f686e")
 chapter.retire("038b6906 06729f4b 1667eee4 26b4056d 451c692e c1f2a4c3 c7538ead cb542a4a")
 chapter.retire("ec0a214a f61f1adc")
 chapter.retire("262ffa33 5a1835ff")
+chapter.retire("4186f915 6c16b907")
 
 FOR_VOTE_TO_REACH_QUEUE = Wait(
     "vote to reach the queue",
