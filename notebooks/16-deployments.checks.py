@@ -363,7 +363,7 @@ def runs_version_1(world: Attempt) -> Verdict:
 @step.check(
     title="the Pods start",
     wait_s=30,
-    wrong=[SHOP.replace("ports:", "imagePullPolicy: Always, ports:")],
+    wrong=[SHOP.replace("ports:", "imagePullPolicy: Always\n          ports:")],
 )
 def starts_four(world: Attempt) -> Iterator[Verdict]:
     yield expect(
