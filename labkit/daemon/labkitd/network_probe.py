@@ -14,7 +14,7 @@ import socket
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.base.errors import LabkitError, Unavailable
+from labkit.base.errors import InvalidParameter, LabkitError, Unavailable
 from labkit.base.network.socket_probe import (
     TIMEOUT_S,
     Attempt,
@@ -84,6 +84,25 @@ class NetworkProbe:
                     return latest
                 result = result or latest
         return result or Attempt("outside", addresses[0])
+
+    async def connect(self, address: str, port: int) -> socket.socket:
+        """Return a TCP connection to an IP address in the lab. Raises LabkitError."""
+        try:
+            if not self._stays_in_lab(address):
+                raise ValueError
+        except ValueError:
+            raise InvalidParameter(f"{address!r} is no IP address in the lab") from None
+        try:
+            with contextlib.ExitStack() as stack:
+                sock = stack.enter_context(await self._socket(address, "tcp"))
+                self._mark_as_probe(sock, port)
+                sock.setblocking(False)
+                async with asyncio.timeout(TIMEOUT_S):
+                    await asyncio.get_running_loop().sock_connect(sock, (address, port))
+                stack.pop_all()
+        except OSError as error:
+            raise Unavailable(f"cannot connect to {address}, port {port}: {error}") from error
+        return sock
 
     def _mark_as_probe(self, sock: socket.socket, port: int) -> None:
         """Keep a socket's connection from being taken for the application's."""

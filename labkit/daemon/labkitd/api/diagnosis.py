@@ -15,6 +15,7 @@ from labkit.base.errors import InvalidParameter, NotFound, Unavailable
 from labkit.base.types import JsonDict
 from labkit.daemon.http.call import Call, json_response
 from labkit.daemon.http.routing import Route, get, post
+from labkit.daemon.labkitd.api.engines import tunnel_to
 
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
@@ -72,10 +73,13 @@ async def _inventory(engine: Engine) -> JsonDict:
 
 def _probe(call: Call[Lab]) -> NetworkProbe:
     """Return the probe for the query's `node` and `id`, a container's ID or a Pod's UID."""
+    return _probe_of(call.state, call.text("node") or _DEFAULT_NODE, call.text("id") or "")
+
+
+def _probe_of(lab: Lab, node: str, identifier: str) -> NetworkProbe:
     from labkit.daemon.labkitd.network_probe import NetworkProbe
 
-    node, identifier = call.text("node") or _DEFAULT_NODE, call.text("id") or ""
-    engine = _engines(call.state).get(node)
+    engine = _engines(lab).get(node)
     for container in reversed(engine.table.by_id.values()) if engine else ():
         names = container.id, (container.config.labels or {}).get(_POD_UID)
         if engine and identifier in names and container.shim and container.state.is_live:
@@ -97,6 +101,19 @@ async def attempt(call: Call[Lab]) -> web.Response:
         raise InvalidParameter("'url' must be an HTTP URL with a path")
     result = await _probe(call).attempt(host, port, call.text("protocol") or "tcp", url)
     return json_response(result._asdict())
+
+
+async def connect(call: Call[Lab]) -> web.StreamResponse:
+    """POST /v1/diagnosis/connect {"node", "id", "address", "port"}: tunnel a TCP connection.
+
+    It starts in the container's network. So a lab that has only its socket can be visited.
+    """
+    match await call.body():
+        case {"node": str(node), "id": str(identifier), "address": str(address), "port": int(port)}:
+            if 0 < port < 65536:
+                sock = await _probe_of(call.state, node, identifier).connect(address, port)
+                return await tunnel_to(call, *await asyncio.open_connection(sock=sock))
+    raise InvalidParameter("a connection needs a node, an id, an address, and a port up to 65535")
 
 
 def _engines(lab: Lab) -> dict[str, Engine]:
@@ -179,6 +196,7 @@ ROUTES: tuple[Route, ...] = (
     get("/v1/diagnosis/nodes", nodes),
     get("/v1/diagnosis/sockets", sockets),
     get("/v1/diagnosis/attempt", attempt),
+    post("/v1/diagnosis/connect", connect),
     get("/v1/diagnosis/outbound", outbound),
     get("/v1/diagnosis/packages", packages),
     get("/v1/diagnosis/probes", probes),

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class _Connection:
-    """A connection to an engine's socket, with the interface that `relay` expects."""
+    """A connection, with the interface that `relay` expects."""
 
     reader: asyncio.StreamReader
     writer: asyncio.StreamWriter
@@ -42,6 +42,13 @@ async def connect(call: Call[Lab]) -> web.StreamResponse:
     except OSError as error:
         hint = f"labkit nodes start {node.name}"
         raise Conflict(f"the engine of {node.name} is not running", hint=hint) from error
+    return await tunnel_to(call, reader, writer)
+
+
+async def tunnel_to(
+    call: Call[Lab], reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+) -> web.StreamResponse:
+    """Respond with 101, then relay between the client and a connection until either ends."""
     session = _Connection(reader, writer)
     try:
         tunnel = hijack(call.request, "")

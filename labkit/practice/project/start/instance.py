@@ -1,0 +1,164 @@
+"""The part of `project start` that runs inside the disposable lab: it deploys the copy and looks."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import time
+from collections.abc import Iterator
+from contextlib import closing, suppress
+from dataclasses import asdict, dataclass, field
+from ipaddress import ip_address
+from pathlib import Path
+from typing import Any
+
+from labkit.base.dockerapi.compose_labels import SERVICE_LABEL
+from labkit.base.errors import LabkitError
+from labkit.lessons.checks.state.engine_view import Container
+from labkit.load.application import Application, read_application
+from labkit.practice.project.compose import ComposeTrial
+from labkit.practice.project.kubernetes import KubeTrial
+from labkit.practice.project.manifests import WORKLOADS, name_of, of_kind
+from labkit.practice.project.members import broken, unsettled
+from labkit.practice.project.runner import Unmet, tail
+from labkit.practice.project.start.model import Platform
+from labkit.practice.project.trial import START_S, Trial
+
+_QUIET_S = 10.0
+"""How long a service that names no port is given to open one."""
+
+
+@dataclass
+class Part:
+    """A service as it runs. `node`, `id` and `address` lead to one of its containers."""
+
+    service: str
+    node: str
+    id: str
+    address: str
+    state: str
+    """`running`, `done`, or else what is wrong."""
+    ports: list[int] = field(default_factory=list)
+    """The TCP ports on which it listens for other containers."""
+    loopback_ports: list[int] = field(default_factory=list)
+    health_check: str = ""
+    log: str = ""
+
+
+def trial_for(platform: Platform, directory: Path, application: Application) -> Trial:
+    """Return a trial that has read its files, and has not judged them. Raises Unmet."""
+    if platform == "compose":
+        compose = ComposeTrial(directory, application)
+        compose.services = json.loads(compose.render("docker compose config --format json"))["services"]
+        return compose
+    if platform == "kubernetes":
+        cluster = KubeTrial(directory, application)
+        cluster.adopt(cluster.stated_objects())
+        cluster.workloads |= {name_of(obj): obj for obj in of_kind(cluster.objects, *WORKLOADS)}
+        return cluster
+    return Trial(directory, application)
+
+
+class Instance:
+    """The copy in the directory `project`. Each public method prints its result as JSON."""
+
+    _trial: Trial
+
+    def start(self, platform: Platform, expected: dict[str, bool]) -> None:
+        """Deploy it, and wait until the `expected` services listen; those with False need not."""
+        self._started_at = time.time()
+        directory = Path("project").resolve()
+        try:
+            trial = self._trial = trial_for(platform, directory, read_application(directory))
+            trial.start_ahead()
+            is_built_by_compose = isinstance(trial, ComposeTrial) and not any(
+                map(trial.built_as, trial.images())
+            )
+            if not is_built_by_compose:
+                trial.build_all()
+            trial.deploy()
+            parts = self._settled_parts(expected)
+        except LabkitError as error:
+            problem = error.found if isinstance(error, Unmet) else error.message
+            _reply({"problem": "\n".join([problem, *self._failures()])})
+        else:
+            _reply({"parts": [asdict(part) for part in parts]})
+
+    def _failures(self) -> Iterator[str]:
+        with suppress(LabkitError, AttributeError):  # nothing may have been deployed
+            for part in self._parts():
+                if part.state not in ("running", "done") and part.log:
+                    yield f"{part.service} ({part.state}):\n{part.log}"
+
+    def _settled_parts(self, expected: dict[str, bool]) -> list[Part]:
+        started = time.monotonic()
+        while True:
+            parts, members = self._parts(), self._trial.members()
+            waited_s = time.monotonic() - started
+            heard = {p.service for p in parts if p.ports or p.loopback_ports or p.state == "done"}
+            silent = expected.keys() - heard
+            is_waiting = any(expected[name] for name in silent) or silent == expected.keys()
+            is_waiting |= bool(silent) and waited_s < _QUIET_S
+            is_waiting |= bool(unsettled(members, time.time()))
+            if not is_waiting or broken(members) or waited_s > START_S:
+                return parts
+            time.sleep(0.5)
+
+    def _containers(self) -> Iterator[tuple[str, str, str, Container]]:
+        """Yield the service, the node, the address and the container of each part."""
+        trial = self._trial
+        if isinstance(trial, KubeTrial):
+            for name in trial.workloads:
+                for pod in trial.pods(name):
+                    node, address = pod["spec"].get("nodeName"), pod["status"].get("podIP", "")
+                    for container in trial.containers_of(pod) if node else ():
+                        yield name, node, address, container
+            return
+        is_compose = isinstance(trial, ComposeTrial)
+        label = SERVICE_LABEL if is_compose else ()
+        for container in trial.world.containers(label=label):
+            if is_compose or container.name == trial.name:
+                networks = container.details["NetworkSettings"]["Networks"].values()
+                address = next(filter(None, (item["IPAddress"] for item in networks)), "127.0.0.1")
+                name = container.labels.get(SERVICE_LABEL, trial.app.service)
+                yield name, "default", address, container
+
+    def _parts(self) -> list[Part]:
+        parts: dict[str, Part] = {}
+        for service, node, address, container in self._containers():
+            if service in parts and parts[service].state == "running":
+                continue
+            state = container.state
+            if state == "exited":
+                state = f"exited with status {container.exit_code}" if container.exit_code else "done"
+            part = parts[service] = Part(service, node, container.id, address, state)
+            check = container.details["Config"].get("Healthcheck") or {}
+            part.health_check = " ".join(check.get("Test") or ())
+            with suppress(LabkitError), closing(self._trial.lab_client()) as lab:  # it may end now
+                part.log = tail(self._trial.node.logs(container.id), 8)[-1500:]
+                path = f"/v1/diagnosis/sockets?node={node}&id={container.id}"
+                for protocol, host, port, _ in lab.json("GET", path)["listeners"]:
+                    ports = part.loopback_ports if ip_address(host).is_loopback else part.ports
+                    if protocol == "tcp" and port not in ports:
+                        ports.append(port)
+        return list(parts.values())
+
+    def find(self, word: str, services: list[str]) -> None:
+        """For each service, list its mounts, and the files that have got a word since the start."""
+        minutes = int(time.time() - self._started_at) // 60 + 1
+        holders: dict[str, dict[str, list[str]]] = {}
+        for service, _, _, container in self._containers():
+            if service in services and container.running:
+                root = f"/proc/{container.pid}/root"
+                mounts = [mount["Destination"] for mount in container.details["Mounts"]]
+                tops = shlex.join(f"{root}{path}/" for path in ("", *mounts))
+                search = f"-xdev -type f -mmin -{minutes} -exec grep -lF {shlex.quote(word)} {{}} +"
+                output = self._trial.on_host(f"timeout 15 find {tops} {search}").stdout
+                files = sorted({line.removeprefix(root) for line in output.splitlines()})
+                if files:
+                    holders[service] = {"files": files[:100], "mounts": mounts}
+        _reply(holders)
+
+
+def _reply(result: dict[str, Any]) -> None:
+    print(json.dumps(result))
