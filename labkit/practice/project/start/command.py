@@ -58,7 +58,11 @@ def _verify(user: User, directory: Path) -> None:
 
 def _report(user: User, directory: Path, description: Description) -> None:
     facts = [line for line in description.text.splitlines() if line and line[0] != "#"]
-    user.say("", f"Wrote {directory / FILE}" + (":" if facts else "."), *(f"    {line}" for line in facts))
+    user.say(
+        "",
+        f"Wrote {directory / FILE}" + (":" if facts else "."),
+        *(f"    {line}" for line in facts),
+    )
     if description.gaps:
         user.say("", "Not known:", *(f"- `{key}`: {reason}" for key, reason in description.gaps))
     if STAND_INS.keys() <= description.facts.keys():

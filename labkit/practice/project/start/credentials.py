@@ -13,16 +13,18 @@ from labkit.practice.project.start.fields import Field
 from labkit.practice.project.start.recording import Recorded
 from labkit.practice.project.start.sources import source_of
 
-_PASSWORD = r"pass(?!enger|port|age|ed\b|ing|ive)|pwd|(?<![a-z])p[sw]w?(?![a-z])|senha|contrase|kennw"
-_PASSWORD_NAME = re.compile(rf"(?i){_PASSWORD}|clave|mdp|parol|haslo|(?<![a-z])pin(?![a-z])")
+_STEMS = r"pass(?!enger|port|age|ed\b|ing|ive)|pwd|(?<![a-z])p[sw]w?(?![a-z])|senha|contrase|kennw"
+_PASSWORD_NAME = re.compile(rf"(?i){_STEMS}|clave|mdp|parol|haslo|(?<![a-z])pin(?![a-z])")
 _KEY_NAME = re.compile(r"(?i)secret|token|api.?key|access.?key|authorization|credential|signature")
 _PLAIN_HEADER = re.compile(r"(?i)accept|host|x-requested-with|hx-.*|turbo-.*|x-inertia.*|.*version")
-_EMBEDDED = re.compile(rf"""(?i)(?:{_PASSWORD})\w*(?:["']?\s*[:=]\s*"([^"]+)"|>([^<]+)<)""")
+_EMBEDDED = re.compile(rf"""(?i)(?:{_STEMS})\w*(?:["']?\s*[:=]\s*"([^"]+)"|>([^<]+)<)""")
 """A password inside another value, as in GraphQL's `login(password: "…")` or in XML."""
 _PASSWORD_INPUT = re.compile(r"""(?i)<input\b[^<>]*\stype=["']?password\b[^<>]*""")
 _INPUT_NAME = re.compile(r"""\sname=["']?([^"'\s]+)""")
 _LOGIN_PATH = re.compile(r"(?i)(log|sign)[-_]?(in|on)|session|token|authenticate")
-_USER_NAME = re.compile(r"(?i)(.*[\[._-])?(user|login|nick|account|usuario)(.?name|.?id)?\]?|u?name")
+_USER_NAME = re.compile(
+    r"(?i)(.*[\[._-])?(user|login|nick|account|usuario)(.?name|.?id)?\]?|u?name"
+)
 EMAIL = re.compile(r"[\w.+-]{1,64}@[\w-]+(\.[\w-]+)*")
 _DISTINCTIVE_LENGTH = 4
 
@@ -31,7 +33,12 @@ class Credentials:
     """The secrets of some exchanges. `variables` has the value of each `{{env.NAME}}`."""
 
     def __init__(
-        self, recording: Sequence[Recorded], word: str, dotenv: Mapping[str, str], *, is_flipped: bool = False
+        self,
+        recording: Sequence[Recorded],
+        word: str,
+        dotenv: Mapping[str, str],
+        *,
+        is_flipped: bool = False,
     ) -> None:
         """A path such as /login suggests an existing account. `is_flipped` assumes otherwise."""
         self._recording, self._word, self._dotenv = recording, word, dotenv
@@ -89,7 +96,9 @@ class Credentials:
             return True
         later = self._recording[len(earlier) + 1 :]
         tokens = {field.value for item in later for field in item.fields if _is_key(field)}
-        return any(token in exchange.text and not exchange.sends(token) for token in tokens if token)
+        return any(
+            token in exchange.text and not exchange.sends(token) for token in tokens if token
+        )
 
     @staticmethod
     def _is_new(exchanges: Sequence[Recorded]) -> bool:
@@ -137,8 +146,7 @@ class Credentials:
         secrets = [
             secret
             for secret in sorted(self._secrets, key=len, reverse=True)
-            if secret in field.value
-            and (secret in embedded or self._is_repeated(secret, field))
+            if secret in field.value and (secret in embedded or self._is_repeated(secret, field))
         ]
         if not secrets:
             return field.value

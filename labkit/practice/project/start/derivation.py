@@ -24,7 +24,7 @@ _WRITES_MAX, _READS_MAX = 2, 3
 _QUERY_PATH = re.compile(r"(?i)graphql|search|query|list|find|get")
 _DEFAULT_TYPE = re.compile(r"(?i)application/(json|x-www-form-urlencoded)(; ?charset=utf-8)?")
 _UNIQUE_NAME = re.compile(r"(?i)user.?name|slug|sku|idempotency-key")
-_SIMPLE_PATH = re.compile(r"\$((?:\.\w+|\[\d+\])+)")
+_SIMPLE_PATH = re.compile(r"json \$((?:\.\w+|\[\d+\])+)")
 
 
 @dataclass(frozen=True)
@@ -232,10 +232,9 @@ class _Script:
     def _capture(self, source: Source, user: Recorded) -> str:
         """Return the placeholder for a value, which its step now captures."""
         query = str(source.query)
-        if source.exchange is self._write and source.query.kind == "json":
-            if path := _SIMPLE_PATH.fullmatch(source.query.argument):
-                parts = re.findall(r"\w+", path[1])
-                return f"{{{{{RESPONSE_PREFIX}{'.'.join(parts)}}}}}"
+        if source.exchange is self._write and (path := _SIMPLE_PATH.fullmatch(query)):
+            parts = re.findall(r"\w+", path[1])
+            return "{{" + RESPONSE_PREFIX + ".".join(parts) + "}}"
         self._add(source.exchange)
         if user is self._write and source.query.kind in ("form", "regex"):
             self._per_write.add(source.exchange)

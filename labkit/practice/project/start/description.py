@@ -60,7 +60,7 @@ class Description:
             reasons = [reason for name, reason in self.gaps if name == key]
             blocks += [_comment(f"Not known: {reason}") for reason in reasons]
             if reasons and key not in self.facts:
-                example = EXAMPLES[key].partition(', [')[0]  # the first of several
+                example = EXAMPLES[key].partition(", [")[0]  # the first of several
                 blocks.append(f"# {key} = {example}\n")
         text = f"{_HEADING}\n{''.join(blocks)}"
         if self.gaps and "write" not in self.facts:  # a recording is not made twice
@@ -70,7 +70,9 @@ class Description:
 
 def _comment(text: str) -> str:
     line = for_terminal(" ".join(text.split()))
-    return fill(line, 100, initial_indent="# ", subsequent_indent="# ", break_on_hyphens=False) + "\n"
+    return (
+        fill(line, 100, initial_indent="# ", subsequent_indent="# ", break_on_hyphens=False) + "\n"
+    )
 
 
 def _value(value: object) -> str:
@@ -90,9 +92,9 @@ def _inline(value: object) -> str:
             for key, item in value.items()
         )
         return f"{{{', '.join(pairs)}}}"
-    if isinstance(value, str) and re.search(r'["\\]', value):
-        if "'" not in value and value.isprintable():
-            return f"'{value}'"
+    is_literal = isinstance(value, str) and "'" not in value and value.isprintable()
+    if is_literal and re.search(r'["\\]', str(value)):
+        return f"'{value}'"
     return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")
 
 

@@ -1,4 +1,4 @@
-"""The part of `project start` that runs inside the disposable lab: it deploys the copy and looks."""
+"""The part of `project start` inside the disposable lab, which deploys and inspects the copy."""
 
 from __future__ import annotations
 
@@ -49,7 +49,9 @@ def trial_for(platform: Platform, directory: Path, application: Application) -> 
     """Return a trial that has read its files, and has not judged them. Raises Unmet."""
     if platform == "compose":
         compose = ComposeTrial(directory, application)
-        compose.services = json.loads(compose.render("docker compose config --format json"))["services"]
+        compose.services = json.loads(compose.render("docker compose config --format json"))[
+            "services"
+        ]
         return compose
     if platform == "kubernetes":
         cluster = KubeTrial(directory, application)
@@ -130,7 +132,9 @@ class Instance:
                 continue
             state = container.state
             if state == "exited":
-                state = f"exited with status {container.exit_code}" if container.exit_code else "done"
+                state = (
+                    f"exited with status {container.exit_code}" if container.exit_code else "done"
+                )
             part = parts[service] = Part(service, node, container.id, address, state)
             check = container.details["Config"].get("Healthcheck") or {}
             part.health_check = " ".join(check.get("Test") or ())

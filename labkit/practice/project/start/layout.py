@@ -1,4 +1,4 @@
-"""One model from all of a repository's files: what it builds, under which names, and what runs it."""
+"""One model from a repository's files: what it builds, under which names, and what runs it."""
 
 from __future__ import annotations
 
@@ -94,7 +94,9 @@ def _name_images(
 ) -> None:
     """Name each image as the manifests do, or else as Compose does, or else after the project."""
     built = [service for service in model.services.values() if service.build]
-    builds = [s.build for index, s in enumerate(built) if s.build not in [o.build for o in built[:index]]]
+    builds = [
+        s.build for index, s in enumerate(built) if s.build not in [o.build for o in built[:index]]
+    ]
     workloads = [item for item in cluster.services.values() if not item.role] if cluster else []
     objects = [{"metadata": {"name": item.name}, "image": item.image} for item in workloads]
     images = list(dict.fromkeys(repository_of(item.image) for item in workloads))

@@ -50,5 +50,7 @@ async def replay(proposal: Proposal, target: Target) -> Failure | None:
     result = await read_back(job)
     if result.is_controlled and not result.absent:
         return None
-    reason = result.problem or f"{scenario.read} shows {WRITES - len(result.absent)} of {WRITES} writes"
+    reason = (
+        result.problem or f"{scenario.read} shows {WRITES - len(result.absent)} of {WRITES} writes"
+    )
     return Failure(reason, is_of_read=True)

@@ -75,12 +75,14 @@ class RunningCopy:
         body = {"node": part.node, "id": part.id, "address": part.address, "port": endpoint.port}
         with connection, suppress(LabkitError):  # the client sees a connection that has ended
             if is_own_connection(connection):
-                with await asyncio.to_thread(self._api.upgrade, "/v1/diagnosis/connect", body) as tunnel:
+                with await asyncio.to_thread(
+                    self._api.upgrade, "/v1/diagnosis/connect", body
+                ) as tunnel:
                     tunnel.setblocking(False)
                     await relay(connection, tunnel)
 
     def files_with(self, word: str, services: list[str]) -> dict[str, dict[str, list[str]]]:
-        """Return, for each service that has written a word to disk, its `files` and its `mounts`."""
+        """Return the `files` and the `mounts` of each service that has written a word to disk."""
         return _call(self._lab, f"instance.find({word!r}, {services!r})")
 
     def close(self) -> None:
@@ -112,7 +114,9 @@ def running_copy(
     first = min(model.built, key=lambda service: (not service.is_published, not service.ports))
     port = next(iter(first.ports), STAND_INS["port"])
     facts = {key: value for key, value in description.facts.items() if key != "store"}
-    facts = STAND_INS | {"image": model.images[first.name], "service": first.name, "port": port} | facts
+    facts = (
+        STAND_INS | {"image": model.images[first.name], "service": first.name, "port": port} | facts
+    )
     try:
         trial = trial_for(model.platform, directory, parse_application(facts, directory))
     except Unmet as error:

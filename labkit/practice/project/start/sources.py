@@ -1,4 +1,4 @@
-"""Where a request got a value from: the earlier response that has it, and the capture that finds it.
+"""The source of a request's value: an earlier response, and the capture that finds it there.
 
 Load-testing tools call this correlation. A token is known by its looks. A number such as 1 could
 come from anywhere, so it is traced only where a name says that it is a key.

@@ -63,7 +63,9 @@ class Survey:
         ports = self.http_ports.get(service.name, [])
         ports = [used] if used else [port for port in ports if port in service.ports] or ports
         options = list(map(str, ports))
-        if choice := self.user.choose_if_several(f"Which port of {service.name} is for users?", options):
+        if choice := self.user.choose_if_several(
+            f"Which port of {service.name} is for users?", options
+        ):
             self.description.facts["port"] = int(choice)
             return int(choice)
         reason = f"{service.name} has answered HTTP on no port."

@@ -84,7 +84,9 @@ def _observe(copy: RunningCopy, survey: Survey) -> list[Endpoint]:
         if name in survey.http_ports:
             state = f"answers HTTP on port {_listed(survey.http_ports[name])}"
         elif part.ports:
-            state = f"listens on port {_listed(part.ports)}" + (", not for HTTP" * (not service.role))
+            state = f"listens on port {_listed(part.ports)}" + (
+                ", not for HTTP" * (not service.role)
+            )
         elif part.loopback_ports:
             state = f"listens only on its own loopback, port {_listed(part.loopback_ports)}"
             state += ": make it listen on 0.0.0.0"
@@ -92,7 +94,9 @@ def _observe(copy: RunningCopy, survey: Survey) -> list[Endpoint]:
             states = {"running": "runs, and listens on no port", "done": "has ended"}
             state = states.get(part.state, f"has failed: {part.state}")
         is_amiss = is_amiss or (service.build and not endpoints)
-        survey.user.say(f"  {name} {state}", *[indent(part.log, "      ")] * bool(is_amiss and part.log))
+        survey.user.say(
+            f"  {name} {state}", *[indent(part.log, "      ")] * bool(is_amiss and part.log)
+        )
     services = model.services
     published = [
         item
@@ -129,7 +133,9 @@ def _record(
             "and load the page that shows it. labkit saves no password.",
         )
         for _ in range(_ATTEMPTS_MAX):
-            if answer := user.ask("Press Enter when you have, or type `none` if it stores nothing:"):
+            if answer := user.ask(
+                "Press Enter when you have, or type `none` if it stores nothing:"
+            ):
                 survey.is_stateless = answer.strip("`").lower() == "none"
                 if survey.is_stateless:
                     return None
@@ -146,7 +152,9 @@ def _use_in(recordings: dict[Endpoint, list[Recorded]], word: str, dotenv: dict[
 
     def has_word(endpoint: Endpoint) -> tuple[bool, bool]:
         senders = [item for item in recordings[endpoint] if item.sends(word)]
-        return any(item.has_succeeded and item.request.changes_data for item in senders), bool(senders)
+        return any(item.has_succeeded and item.request.changes_data for item in senders), bool(
+            senders
+        )
 
     endpoint = max(recordings, key=has_word)
     return _Use(endpoint, recordings[endpoint], derive(recordings[endpoint], word, dotenv))
@@ -214,10 +222,14 @@ def _prove(
     user, reasons, remaining = survey.user, [], list(use.proposals)
     while remaining and len(reasons) < _ATTEMPTS_MAX:
         proposal = remaining.pop(0)
-        user.say("", f"Replaying {'another reading of ' * bool(reasons)}your requests on a new copy.")
+        user.say(
+            "", f"Replaying {'another reading of ' * bool(reasons)}your requests on a new copy."
+        )
         try:
             with start() as copy:
-                failure: proof.Failure | None = proof.Failure(f"{use.endpoint.service} did not start")
+                failure: proof.Failure | None = proof.Failure(
+                    f"{use.endpoint.service} did not start"
+                )
                 if use.endpoint in observation.http_endpoints(copy, survey.model):
                     failure = copy.run(proof.replay(proposal, copy.target(use.endpoint)))
         except (LabkitError, OSError) as error:
@@ -226,8 +238,12 @@ def _prove(
             user.say(f"  {proof.WRITES} writes were made, and read back.")
             survey.description.facts |= proposal.table
             for name in sorted(proposal.variables.keys() - dotenv.keys()):
-                reason = f"the secret that you typed. Add {name}=… to .env, and keep that out of Git."
-                survey.description.lacks("setup" if "setup" in proposal.table else "headers", reason)
+                reason = (
+                    f"the secret that you typed. Add {name}=… to .env, and keep that out of Git."
+                )
+                survey.description.lacks(
+                    "setup" if "setup" in proposal.table else "headers", reason
+                )
             return
         user.say(f"  That has failed: {failure.reason}")
         reasons.append(failure.reason)
