@@ -19,8 +19,8 @@ _KEY_NAME = re.compile(r"(?i)secret|token|api.?key|access.?key|authorization|cre
 _PLAIN_HEADER = re.compile(r"(?i)accept|host|x-requested-with|hx-.*|turbo-.*|x-inertia.*|.*version")
 _EMBEDDED = re.compile(rf"""(?i)(?:{_STEMS})\w*(?:["']?\s*[:=]\s*"([^"]+)"|>([^<]+)<)""")
 """A password inside another value, as in GraphQL's `login(password: "…")` or in XML."""
-_PASSWORD_INPUT = re.compile(r"""(?i)<input\b[^<>]*\stype=["']?password\b[^<>]*""")
-_INPUT_NAME = re.compile(r"""\sname=["']?([^"'\s]+)""")
+_PASSWORD_INPUT = re.compile(r"""(?i)<input\b[^<>]*\stype ?= ?["']?password\b[^<>]*""")
+_INPUT_NAME = re.compile(r"""\sname ?= ?["']?([^"'\s]+)""")
 _LOGIN_PATH = re.compile(r"(?i)(log|sign)[-_]?(in|on)|session|token|authenticate")
 _USER_NAME = re.compile(
     r"(?i)(.*[\[._-])?(user|login|nick|account|usuario)(.?name|.?id)?\]?|u?name"

@@ -21,7 +21,7 @@ _KEY_NAME = re.compile(r"(?i:(.*[_.-])?(id|uuid|pk|key|slug|code|result)s?)|.*[a
 _TOKEN_NAME = re.compile(r"(?i)csrf|xsrf|token|nonce")
 _TOKEN = re.compile(r"(?=.*\d)(?=.*[A-Za-z])[!-~]{8,}|[!-~]{20,}")
 _IDENTIFIER = re.compile(r"[A-Za-z_]\w*", re.ASCII)
-_FORM_NAME = re.compile(r"""<(?:input|meta)\b[^<>]*?\sname=["']?([^"'\s<>]+)""")
+_FORM_NAME = re.compile(r"""<(?:input|meta)\b[^<>]*?\sname ?= ?["']?([^"'\s<>]+)""")
 _DEPTH_MAX = 8
 _CONTEXT_MAX = 24
 

@@ -1,0 +1,163 @@
+"""What `project start` takes from a repository's files, what it asks, and what it saves."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from labkit.base.errors import Conflict, InvalidParameter
+from labkit.commands.surface import BufferSurface
+from labkit.practice.project.start.command import describe
+from labkit.practice.project.start.description import Description, save, unedited_text
+from labkit.practice.project.start.layout import read_model
+from labkit.practice.project.start.observation import data_directories
+from labkit.practice.project.start.questions import User
+from labkit.practice.project.start.survey import Survey
+
+STAGES = "FROM node AS dev\nFROM node AS final"
+
+
+@pytest.fixture
+def shop(tmp_path: Path) -> Path:
+    (directory := tmp_path / "My Shop").mkdir()
+    return directory
+
+
+def write(directory: Path, files: dict[str, str]) -> None:
+    for name, text in files.items():
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_text(text)
+
+
+def call(answers: list[str] | None = None):
+    return SimpleNamespace(surface=BufferSurface(answers=answers), name="labkit project start")
+
+
+def read(directory: Path, answers: list[str] | None = None, **seen) -> Description:
+    """Return the description if a run had shown only `seen`."""
+    user, description = User(call(answers)), Description()
+    Survey(read_model(directory, user, description), user, description, **seen).conclude()
+    return description
+
+
+def gaps(description: Description) -> set[str]:
+    return {key for key, _ in description.gaps} - {"port", "health", "write"}
+
+
+def workload(name: str, image: str, more: str = "") -> str:
+    pod = f"{{spec: {{containers: [{{image: '{image}', {more}}}]}}}}"
+    return f"apiVersion: apps/v1\nkind: Deployment\nmetadata: {{name: {name}}}\nspec: {{template: {pod}}}"
+
+
+def test_ports_and_directories_are_not_taken_from_a_dockerfile(shop: Path) -> None:
+    write(shop, {"Dockerfile": "FROM python\nEXPOSE 8000\nVOLUME /srv/data"})
+    assert read(shop).facts == {"image": "my-shop", "service": "my-shop"}
+
+
+def test_the_server_is_asked_for_unless_the_run_shows_it(shop: Path) -> None:
+    compose = """services:
+      edge: {build: {context: ., dockerfile: edge/Dockerfile}, ports: ["80:80"]}
+      worker: {build: backend}
+      WebApp: {build: backend}
+      adminer: {image: adminer}
+      db: {image: "postgres:17"}
+    """
+    files = {"backend/Dockerfile": "FROM node", "edge/Dockerfile": "FROM nginx"}
+    write(shop, {"compose.yaml": compose, **files})
+    assert gaps(read(shop)) == {"service", "image"}
+    assert read(shop, ["9", "WebApp"]).facts == read(shop, not_servers={"worker"}).facts == {
+        "image": "my-shop-webapp",
+        "service": "WebApp",
+        "store": "db",
+        "builds": {
+            "my-shop-webapp": "backend",
+            "my-shop-edge": {"context": ".", "dockerfile": "edge/Dockerfile"},
+        },
+    }
+
+
+def test_a_development_stage_is_not_released_unless_it_is_chosen(shop: Path) -> None:
+    compose = "services: {web: {build: {context: ., target: dev}}}"
+    write(shop, {"compose.yaml": compose, "Dockerfile": STAGES})
+    unasked = read(shop)
+    assert "builds" not in unasked.facts
+    assert "gets final" in dict(unasked.gaps)["builds"]
+    assert read(shop, ["dev"]).facts["builds"] == {"my-shop": {"context": ".", "target": "dev"}}
+
+
+def test_a_build_argument_from_a_variable_is_named_and_not_saved(shop: Path) -> None:
+    compose = 'services: {api: {build: {context: ., args: {SITE: shop, URL: "${URL}"}}}}'
+    write(shop, {"compose.yaml": compose, "Dockerfile": "FROM node", ".env": "URL=s3cr3t"})
+    description = read(shop)
+    assert description.facts["builds"] == {"my-shop": {"context": ".", "args": {"SITE": "shop"}}}
+    assert "URL" in description.text
+    assert "s3cr3t" not in description.text
+
+
+def test_an_image_that_compose_only_names_is_ours_if_an_answer_or_a_run_says_so(shop: Path) -> None:
+    compose = 'services: {api: {image: "orders:2", ports: ["80:8000"]}, db: {image: mysql}}'
+    write(shop, {"compose.yaml": compose, "Dockerfile": "FROM node"})
+    assert read(shop).facts == read(shop, http_ports={"api": [80]}).facts == {"store": "db"}
+    expected = {"image": "orders", "service": "api", "store": "db"}
+    assert read(shop, ["1"]).facts == read(shop, http_ports={"api": [8000]}).facts == expected
+
+
+def test_one_of_several_dockerfiles_is_asked_for_with_the_context_that_it_needs(shop: Path) -> None:
+    api = "FROM node\nCOPY package.json ."
+    write(shop, {"api/Dockerfile": api, "web/Dockerfile": "FROM node", "package.json": ""})
+    with pytest.raises(InvalidParameter, match="api/Dockerfile, web/Dockerfile"):
+        read(shop)
+    build = {"context": ".", "dockerfile": "api/Dockerfile"}
+    assert read(shop, ["1"]).facts["builds"] == {"my-shop": build}
+
+
+def test_a_compose_file_in_a_folder_is_described_from_the_top(shop: Path) -> None:
+    compose = "services: {app: {build: ../backend}}"
+    write(shop, {"deploy/compose.yaml": compose, "backend/Dockerfile": "FROM node"})
+    assert read(shop).facts["compose"] == "deploy/compose.yaml"
+    with pytest.raises(InvalidParameter, match="outside") as error:
+        read(shop / "deploy")
+    assert str(shop) in error.value.hint
+
+
+def test_the_manifests_name_the_image_and_rivals_and_secrets_are_asked_for(shop: Path) -> None:
+    api = workload("api", "a.example/b/orders:2", "envFrom: [{secretRef: {name: db}}]")
+    write(shop, {"compose.yaml": "services: {api: {build: .}}", "Dockerfile": "FROM node"})
+    write(shop, {"ops/api/a.yaml": api, "ops/db/a.yaml": workload("db", "redis"), ".env": ""})
+    description = read(shop)
+    assert description.facts["manifests"] == ["ops/api", "ops/db"]
+    assert (description.facts["image"], gaps(description)) == ("orders", {"secrets"})
+    write(shop, {"ops/prod/a.yaml": api})
+    assert "manifests" in gaps(read(shop))
+    facts = read(shop, ["ops/prod", ".env"]).facts
+    assert (facts["manifests"], facts["secrets"]) == ("ops/prod", {"db": ".env"})
+
+
+def test_a_missing_file_of_variables_is_copied_only_on_request(shop: Path) -> None:
+    compose = "services: {api: {build: ., env_file: .env}}"
+    write(shop, {"compose.yaml": compose, "Dockerfile": "FROM node", ".env.example": "A=b"})
+    describe(first := call(), shop)
+    assert "Compose needs .env" in first.surface.stdout
+    assert unedited_text(shop)
+    assert not (shop / ".env").exists()
+    assert not read_model(shop, User(call(["1"])), Description()).obstacle
+    assert (shop / ".env").read_text() == "A=b"
+
+
+def test_only_an_unfinished_file_that_nobody_has_edited_is_replaced(shop: Path) -> None:
+    path = shop / "labkit.toml"
+    for service in ("a", "b"):
+        save(Description({"service": service}, [("port", "why\nport = 1")]), shop)
+    path.write_text(edited := path.read_text().replace("# health", "health") + 'image = "b"\n')
+    describe(again := call(), shop)
+    assert "still lacks `port`, `health`" in again.surface.stdout
+    with pytest.raises(Conflict, match="stays as it is"):
+        save(Description({"service": "c"}), shop)
+    assert path.read_text() == edited
+
+
+def test_data_is_in_the_volume_or_the_directory_that_has_the_word() -> None:
+    files = ["/data/a/b.db", "/srv/n.json", "/var/log/x", "/app/app.log", "/tmp/sess_1"]
+    assert data_directories(files, ["/data", "/srv/n.json"]) == ["/data", "/srv"]
