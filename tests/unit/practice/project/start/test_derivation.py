@@ -16,6 +16,7 @@ from labkit.load.scenario_table import parse_scenario
 from labkit.practice.project.start.derivation import derive
 from labkit.practice.project.start.description import Description
 from labkit.practice.project.start.recording import Recorded
+from tests.support.seed import SEED
 
 WORD, PASSWORD, TOKEN = "walrus482", 'h&n"ter 2/é', "eyJhbGciOi.J9x8y7z6w5.sig"
 BEARER = {"Authorization": f"Bearer {TOKEN}"}
@@ -210,8 +211,8 @@ def _exchange(rng: random.Random) -> Recorded:
     )
 
 
-def test_any_recording_gives_an_error_or_files_that_read_back_without_the_password(seed) -> None:
-    rng, proposals = random.Random(seed), []
+def test_any_recording_gives_an_error_or_files_that_read_back_without_the_password() -> None:
+    rng, proposals = random.Random(SEED), []
     for _ in range(300):
         recording = [_exchange(rng) for _ in range(rng.randrange(1, 8))]
         with suppress(InvalidParameter):
@@ -226,8 +227,8 @@ def test_any_recording_gives_an_error_or_files_that_read_back_without_the_passwo
             assert encoded not in str(proposal.table).replace("\\\\", "\\")
 
 
-def test_any_table_gives_an_error_or_a_scenario(seed) -> None:
-    rng, accepted = random.Random(seed), 0
+def test_any_table_gives_an_error_or_a_scenario() -> None:
+    rng, accepted = random.Random(SEED), 0
     lines = ("/n", "/n/{{response.id}}", 'POST /n {"a": "{{id}}"}', "POST /n a={{id}}&b={{t}}")
 
     def step() -> object:

@@ -67,15 +67,19 @@ def test_the_server_is_asked_for_unless_the_run_shows_it(shop: Path) -> None:
     files = {"backend/Dockerfile": "FROM node", "edge/Dockerfile": "FROM nginx"}
     write(shop, {"compose.yaml": compose, **files})
     assert gaps(read(shop)) == {"service", "image"}
-    assert read(shop, ["9", "WebApp"]).facts == read(shop, not_servers={"worker"}).facts == {
-        "image": "my-shop-webapp",
-        "service": "WebApp",
-        "store": "db",
-        "builds": {
-            "my-shop-webapp": "backend",
-            "my-shop-edge": {"context": ".", "dockerfile": "edge/Dockerfile"},
-        },
-    }
+    assert (
+        read(shop, ["9", "WebApp"]).facts
+        == read(shop, not_servers={"worker"}).facts
+        == {
+            "image": "my-shop-webapp",
+            "service": "WebApp",
+            "store": "db",
+            "builds": {
+                "my-shop-webapp": "backend",
+                "my-shop-edge": {"context": ".", "dockerfile": "edge/Dockerfile"},
+            },
+        }
+    )
 
 
 def test_a_development_stage_is_not_released_unless_it_is_chosen(shop: Path) -> None:
