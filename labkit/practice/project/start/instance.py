@@ -44,14 +44,16 @@ class Part:
     health_check: str = ""
     log: str = ""
 
+    @property
+    def has_failed(self) -> bool:
+        return self.state not in ("running", "done")
+
 
 def trial_for(platform: Platform, directory: Path, application: Application) -> Trial:
     """Return a trial that has read its files, and has not judged them. Raises Unmet."""
     if platform == "compose":
         compose = ComposeTrial(directory, application)
-        compose.services = json.loads(compose.render("docker compose config --format json"))[
-            "services"
-        ]
+        compose.services = compose.model["services"]
         return compose
     if platform == "kubernetes":
         cluster = KubeTrial(directory, application)
@@ -89,7 +91,7 @@ class Instance:
     def _failures(self) -> Iterator[str]:
         with suppress(LabkitError, AttributeError):  # nothing may have been deployed
             for part in self._parts():
-                if part.state not in ("running", "done") and part.log:
+                if part.has_failed and part.log:
                     yield f"{part.service} ({part.state}):\n{part.log}"
 
     def _settled_parts(self, expected: dict[str, bool]) -> list[Part]:
@@ -102,7 +104,8 @@ class Instance:
             is_waiting = any(expected[name] for name in silent) or silent == expected.keys()
             is_waiting |= bool(silent) and waited_s < _QUIET_S
             is_waiting |= bool(unsettled(members, time.time()))
-            if not is_waiting or broken(members) or waited_s > START_S:
+            is_down = any(part.has_failed for part in parts if part.service in expected)
+            if not is_waiting or (is_down and broken(members)) or waited_s > START_S:
                 return parts
             time.sleep(0.5)
 

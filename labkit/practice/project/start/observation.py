@@ -58,20 +58,21 @@ def stated_paths(health_check: str, probe_paths: Iterable[str]) -> list[str]:
     return [*_LOCAL_URL.findall(health_check), *probe_paths]
 
 
+async def is_healthy(target: Target, path: str) -> bool:
+    """Return whether a path gets status 200 without a login."""
+    if not re.fullmatch(r"/[!-~]*", path):
+        return False
+    exchange = await _get(target, path)
+    return exchange.status == 200 and not exchange.failure and not error_in(exchange)
+
+
 async def healthy_path(target: Target, stated: Sequence[str], visited: Sequence[str]) -> str:
-    """Return the first path that gets status 200 without a login, or ""."""
-
-    async def is_healthy(path: str) -> bool:
-        if not re.fullmatch(r"/[!-~]*", path):
-            return False
-        exchange = await _get(target, path)
-        return exchange.status == 200 and not exchange.failure and not error_in(exchange)
-
+    """Return the first healthy path among those that are stated, usual or visited, or ""."""
     # A single-page application answers any path, so /healthz would mean nothing there.
-    usual = () if await is_healthy(f"/{secrets.token_hex(6)}") else _USUAL_PATHS
+    usual = () if await is_healthy(target, f"/{secrets.token_hex(6)}") else _USUAL_PATHS
     home = redirect_of(await _get(target, "/")).partition("?")[0]
-    for path in dict.fromkeys([*stated, *usual, "/", home, *visited, "/docs"]):
-        if await is_healthy(path):
+    for path in dict.fromkeys([*stated, *usual, "/", home, *visited]):
+        if await is_healthy(target, path):
             return path
     return ""
 

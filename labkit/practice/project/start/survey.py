@@ -58,10 +58,10 @@ class Survey:
         service = self.model.built[0]
         return f"whether the Dockerfile builds {service.image}, the image of {service.name}."
 
-    def choose_port(self, service: Service, used: int = 0) -> int | None:
-        """Return the port of the server, and record it. `used` is where the user has written."""
+    def choose_port(self, service: Service) -> int | None:
+        """Return the port of the server, and record it."""
         ports = self.http_ports.get(service.name, [])
-        ports = [used] if used else [port for port in ports if port in service.ports] or ports
+        ports = [port for port in ports if port in service.ports] or ports
         options = list(map(str, ports))
         if choice := self.user.choose_if_several(
             f"Which port of {service.name} is for users?", options

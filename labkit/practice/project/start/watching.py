@@ -2,26 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, ExitStack, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from textwrap import indent
 
-from labkit.base.errors import CommandError, InvalidParameter, LabkitError
+from labkit.base.errors import CommandError, InvalidParameter, LabkitError, Unavailable
 from labkit.base.lab.relayed_ports import relayed_port
 from labkit.client.selection import Selection
 from labkit.commands.compose_file.dotenv import read_variables
 from labkit.commands.compose_file.locate import read_source
 from labkit.practice.project.start import observation, proof
 from labkit.practice.project.start.derivation import Proposal, derive
+from labkit.practice.project.start.instance import Part
 from labkit.practice.project.start.model import Service
 from labkit.practice.project.start.recorder import Recorder
 from labkit.practice.project.start.recording import Recorded, new_word
 from labkit.practice.project.start.running_copy import Endpoint, RunningCopy, running_copy
 from labkit.practice.project.start.survey import Survey
 
+_VISITED_MAX = 20
 _ATTEMPTS_MAX = 4
 """How often the user is asked to complete the recording, and how many proposals are replayed."""
 
@@ -50,14 +52,26 @@ def watch(learner: Selection, directory: Path, survey: Survey) -> None:
             return
         endpoints = _observe(copy, survey)
         service = survey.choose_service()
-        can_be_used = user.can_answer and service and service.name in survey.http_ports
-        use = _record(copy, survey, endpoints, word, dotenv) if can_be_used else None
-        if service:
-            _observe_service(copy, survey, service, use)
-        if service and use:
+        if not (service and (port := survey.choose_port(service))):
+            return
+        server = Endpoint(service.name, port)
+        _find_health(copy, survey, server, ())
+        others = [endpoint for endpoint in endpoints if endpoint.service != service.name]
+        is_hidden = others and not service.is_published
+        entrances = others if is_hidden else [server, *others]
+        use = _record(copy, survey, entrances, word, dotenv) if user.can_answer else None
+        if use:
             _find_stores(copy, survey, service, word)
+        else:
+            _ask_for_health(copy, survey, server)
     if use:
-        _prove(partial(start, lambda _: None), survey, use, dotenv)
+        if use.endpoint != server:
+            survey.description.facts["entry"] = use.endpoint.service
+        _prove(partial(start, lambda _: None), survey, server, use, dotenv)
+    elif others:
+        names = " or ".join(dict.fromkeys(endpoint.service for endpoint in others))
+        reason = f"whether visitors reach {service.name} itself, or through {names}."
+        survey.description.lacks("entry", reason)
 
 
 def _dotenv(directory: Path) -> dict[str, str]:
@@ -77,26 +91,13 @@ def _observe(copy: RunningCopy, survey: Survey) -> list[Endpoint]:
         if not (part := copy.parts.get(name)):
             survey.user.say(f"  {name} has no container")
             continue
-        is_silent = part.state == "running" and not (part.ports or part.loopback_ports)
-        if (part.state == "done" or is_silent) and not service.ports:
+        listens = bool(part.ports or part.loopback_ports)
+        if not (part.has_failed or listens or service.ports):
             survey.not_servers.add(name)
-        is_amiss = part.state not in ("running", "done") or (service.ports and not part.ports)
-        if name in survey.http_ports:
-            state = f"answers HTTP on port {_listed(survey.http_ports[name])}"
-        elif part.ports:
-            state = f"listens on port {_listed(part.ports)}" + (
-                ", not for HTTP" * (not service.role)
-            )
-        elif part.loopback_ports:
-            state = f"listens only on its own loopback, port {_listed(part.loopback_ports)}"
-            state += ": make it listen on 0.0.0.0"
-        else:
-            states = {"running": "runs, and listens on no port", "done": "has ended"}
-            state = states.get(part.state, f"has failed: {part.state}")
-        is_amiss = is_amiss or (service.build and not endpoints)
-        survey.user.say(
-            f"  {name} {state}", *[indent(part.log, "      ")] * bool(is_amiss and part.log)
-        )
+        survey.user.say(f"  {name} {_state_of(part, service, survey.http_ports.get(name, []))}")
+        is_expected = service.ports or (service.build and not endpoints)
+        if part.log and (part.has_failed or (is_expected and not part.ports)):
+            survey.user.say(indent(part.log, "      "))
     services = model.services
     published = [
         item
@@ -106,8 +107,17 @@ def _observe(copy: RunningCopy, survey: Survey) -> list[Endpoint]:
     return published or endpoints
 
 
-def _listed(ports: list[int]) -> str:
-    return ", ".join(map(str, sorted(ports)))
+def _state_of(part: Part, service: Service, http_ports: list[int]) -> str:
+    ports = ", ".join(map(str, sorted(http_ports or part.ports or part.loopback_ports)))
+    if http_ports:
+        return f"answers HTTP on port {ports}"
+    if part.ports:
+        return f"listens on port {ports}" + ("" if service.role else ", but not for HTTP")
+    if part.loopback_ports:
+        return f"listens only on its own loopback, port {ports}: make it listen on 0.0.0.0"
+    if part.has_failed:
+        return f"has failed: {part.state}"
+    return "has ended" if part.state == "done" else "runs, and listens on no port"
 
 
 def _record(
@@ -160,37 +170,32 @@ def _use_in(recordings: dict[Endpoint, list[Recorded]], word: str, dotenv: dict[
     return _Use(endpoint, recordings[endpoint], derive(recordings[endpoint], word, dotenv))
 
 
-def _observe_service(copy: RunningCopy, survey: Survey, service: Service, use: _Use | None) -> None:
-    """Find the server's port and a healthy path, and the service in front of it."""
+def _find_health(
+    copy: RunningCopy, survey: Survey, server: Endpoint, recording: Sequence[Recorded]
+) -> None:
+    """Look for a healthy path, unless one is known. The copy must not have been used yet."""
+    facts, service = survey.description.facts, survey.model.services[server.service]
+    if "health" not in facts:
+        stated = observation.stated_paths(
+            copy.parts[service.name].health_check, service.probe_paths
+        )
+        pages = [item.request.path for item in recording if not item.request.changes_data]
+        visited = list(dict.fromkeys(path.partition("?")[0] for path in pages))[:_VISITED_MAX]
+        if path := copy.run(observation.healthy_path(copy.target(server), stated, visited)):
+            facts["health"] = path
+
+
+def _ask_for_health(copy: RunningCopy, survey: Survey, server: Endpoint) -> None:
     description = survey.description
-    is_direct = use and use.endpoint.service == service.name
-    if not (port := survey.choose_port(service, use.endpoint.port if use and is_direct else 0)):
-        return
-    others = [
-        name
-        for name in survey.http_ports
-        if name != service.name and survey.model.services[name].is_published
-    ]
-    if use and not is_direct:
-        description.facts["entry"] = use.endpoint.service
-    elif others and not use:
-        reason = f"whether visitors reach {service.name} itself, or through {' or '.join(others)}."
-        description.lacks("entry", reason)
-    stated = observation.stated_paths(copy.parts[service.name].health_check, service.probe_paths)
-    visited = []
-    for exchange in use.recording if use else ():
-        if exchange.request.method == "GET" and exchange.status == 200:
-            path = exchange.request.path.partition("?")[0]
-            visited += [] if any(map(str.isdigit, path.replace("/v1/", ""))) else [path]
-    target = copy.target(Endpoint(service.name, port))
-    path = copy.run(observation.healthy_path(target, stated, visited[:20]))
-    question = f"Which path of {service.name} answers with status 200, without a login?"
-    while not path and (answer := survey.user.ask(question)):
-        path = copy.run(observation.healthy_path(target, [answer], []))
-    if path:
-        description.facts["health"] = path
-    else:
-        description.lacks("health", f"{service.name} has answered no path that was tried with 200.")
+    question = f"Which path of {server.service} answers with status 200, without a login?"
+    while "health" not in description.facts:
+        if not (path := survey.user.ask(question)):
+            description.lacks("health", "no path that was tried has got status 200.")
+            return
+        if copy.run(observation.is_healthy(copy.target(server), path)):
+            description.facts["health"] = path
+        else:
+            survey.user.say(f"{path} has not.")
 
 
 def _find_stores(copy: RunningCopy, survey: Survey, service: Service, word: str) -> None:
@@ -215,6 +220,7 @@ def _find_stores(copy: RunningCopy, survey: Survey, service: Service, word: str)
 def _prove(
     start: Callable[[], AbstractContextManager[RunningCopy]],
     survey: Survey,
+    server: Endpoint,
     use: _Use,
     dotenv: dict[str, str],
 ) -> None:
@@ -227,11 +233,14 @@ def _prove(
         )
         try:
             with start() as copy:
-                failure: proof.Failure | None = proof.Failure(
-                    f"{use.endpoint.service} did not start"
-                )
-                if use.endpoint in observation.http_endpoints(copy, survey.model):
-                    failure = copy.run(proof.replay(proposal, copy.target(use.endpoint)))
+                if not {server, use.endpoint} <= {*observation.http_endpoints(copy, survey.model)}:
+                    raise Unavailable(f"{use.endpoint.service} does not answer")
+                if not reasons:
+                    _find_health(copy, survey, server, use.recording)
+                    _ask_for_health(copy, survey, server)
+                failure = copy.run(proof.replay(proposal, copy.target(use.endpoint)))
+        except CommandError:
+            raise
         except (LabkitError, OSError) as error:
             failure = proof.Failure(f"the copy did not start: {error}")
         if failure is None:

@@ -48,7 +48,8 @@ def gaps(description: Description) -> set[str]:
 
 def workload(name: str, image: str, more: str = "") -> str:
     pod = f"{{spec: {{containers: [{{image: '{image}', {more}}}]}}}}"
-    return f"apiVersion: apps/v1\nkind: Deployment\nmetadata: {{name: {name}}}\nspec: {{template: {pod}}}"
+    head = f"apiVersion: apps/v1\nkind: Deployment\nmetadata: {{name: {name}}}"
+    return f"{head}\nspec: {{template: {pod}}}"
 
 
 def test_ports_and_directories_are_not_taken_from_a_dockerfile(shop: Path) -> None:
