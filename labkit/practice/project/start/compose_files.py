@@ -48,6 +48,10 @@ def read_compose(
         if stated.get("build"):
             service.build = builds.read(name, stated["build"])
             service.role = role_of_build(directory, service.build)
+    for stated in project.services.values():
+        for name, need in (stated.get("depends_on") or {}).items():
+            if need["condition"] == "service_completed_successfully" and name in model.services:
+                model.services[name].is_job = True
     for service in model.services.values():  # a worker may run the image that another one builds
         for other in model.services.values():
             if service.build is None and other.build and other.image == service.image != "":
@@ -66,19 +70,27 @@ def _load(directory: Path, files: list[str], user: User) -> Project:
     dotenv = (directory / files[0]).with_name(".env") if files else directory / ".env"
     try:
         project = loader.load(options)
-    except loader.ComposeFileError:
-        if dotenv.exists() or not _copy_example(dotenv, directory, user):
+    except loader.ComposeFileError as error:
+        if dotenv.exists():
             raise
+        if not _copy_example(dotenv, directory, user):
+            hint = f"if that has a variable, set it in {_relative(dotenv, directory)}"
+            raise InvalidParameter(error.message, hint=hint) from None
         project = loader.load(options)
     missing = _missing_files(project)
-    if not dotenv.exists() and any("variable is not set" in line for line in project.warnings):
+    if not dotenv.exists() and _unset_variables(project):
         missing = list(dict.fromkeys([*missing, dotenv]))
     copied = [path for path in missing if _copy_example(path, directory, user)]
     project = loader.load(options) if copied else project
-    for warning in project.warnings:
-        if "variable is not set" in warning:
-            user.say(f"Compose warns: {warning}")
+    if unset := _unset_variables(project):
+        user.say(
+            f"These variables are not in {dotenv.name}, so they are empty: {', '.join(unset)}."
+        )
     return project
+
+
+def _unset_variables(project: Project) -> list[str]:
+    return re.findall(r'"(\w+)" variable is not set', " ".join(project.warnings))
 
 
 def _missing_files(project: Project) -> list[Path]:

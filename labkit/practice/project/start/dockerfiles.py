@@ -64,6 +64,7 @@ class ComposeBuilds:
         self._directory, self._text = directory, text
         self._user, self._description = user, description
         self._released: dict[tuple[Path, str], str] = {}
+        self._files: dict[Path, Path] = {}
 
     def read(self, service: str, stated: JsonDict) -> dict[str, Any]:
         """Return a service's entry of `builds`. Raises InvalidParameter."""
@@ -81,8 +82,11 @@ class ComposeBuilds:
                 f"cannot describe {self._directory}: {service} is built from {context}, outside it",
                 hint=f"start the project in {top}, which has both",
             )
-        build = _entry(context, dockerfile)
-        if target := self._target(dockerfile, stated.get("target", "")):
+        released = self._released_file(dockerfile)
+        build = _entry(context, released)
+        if released == dockerfile and (
+            target := self._target(dockerfile, stated.get("target", ""))
+        ):
             build["target"] = target
         for name, value in (stated.get("args") or {}).items():
             if value and str(value) in self._text:
@@ -91,6 +95,24 @@ class ComposeBuilds:
                 reason = f"the argument {name} of {dockerfile} is a variable, and may be a secret"
                 self._description.lacks("builds", f"{reason}. If not, add it to `args`.")
         return build
+
+    def _released_file(self, dockerfile: Path) -> Path:
+        """Return the Dockerfile to release. Compose often builds one such as Dockerfile.dev."""
+        usual, lowercase = dockerfile.with_name("Dockerfile"), dockerfile.with_name("dockerfile")
+        if not (self._directory / dockerfile).is_file():
+            if dockerfile == usual and (self._directory / lowercase).is_file():
+                return lowercase  # as Docker does
+            self._description.lacks("builds", f"where {dockerfile} is, which Compose builds.")
+            return dockerfile
+        is_local = re.search(r"(?i)dev|local|debug", dockerfile.name)
+        if not (is_local and (self._directory / usual).is_file()):
+            return dockerfile
+        if dockerfile not in self._files:
+            stated, options = f"Compose builds {dockerfile}", [str(usual), str(dockerfile)]
+            if not (answer := self._user.choose(f"{stated}. Which one do you release?", options)):
+                self._description.lacks("builds", f"whether you release {usual}. {stated}.")
+            self._files[dockerfile] = Path(answer or dockerfile)
+        return self._files[dockerfile]
 
     def _target(self, dockerfile: Path, target: str) -> str:
         """Return the stage to release. Compose often builds one that is only for development."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -93,25 +94,27 @@ def _name_images(
     model: Model, cluster: Model | None, project: str, user: User, description: Description
 ) -> None:
     """Name each image as the manifests do, or else as Compose does, or else after the project."""
-    built = [service for service in model.services.values() if service.build]
-    builds = [
-        s.build for index, s in enumerate(built) if s.build not in [o.build for o in built[:index]]
-    ]
+    groups: defaultdict[tuple[str, str], list[Service]] = defaultdict(list)
+    for service in model.services.values():
+        if service.build:
+            groups[repr(service.build), repository_of(service.image)].append(service)
     workloads = [item for item in cluster.services.values() if not item.role] if cluster else []
     objects = [{"metadata": {"name": item.name}, "image": item.image} for item in workloads]
-    images = list(dict.fromkeys(repository_of(item.image) for item in workloads))
-    for build in builds:
-        services = [service for service in built if service.build == build]
-        stated = [repository_of(service.image) for service in services if service.image]
+    free = list(dict.fromkeys(repository_of(item.image) for item in workloads))
+
+    def matches(services: list[Service]) -> list[str]:
         namesakes = [obj for service in services for obj in called(objects, service.name.lower())]
-        known = [name for name in stated if name in images]
-        known += [repository_of(str(obj["image"])) for obj in namesakes]
-        free = [image for image in images if image not in model.images.values()]
-        name = next((image for image in known if image in free), None)
+        images = [services[0].image, *(str(obj["image"]) for obj in namesakes)]
+        return [name for name in map(repository_of, images) if name in free]
+
+    for services in sorted(groups.values(), key=lambda services: not matches(services)):
+        first, name = services[0], next(iter(matches(services)), None)
         if not name and free:
-            question = f"which image of the manifests is built from {dockerfile_of(build or {})}"
-            if not (name := user.choose(f"W{question[1:]}?", free)):
-                description.lacks("image", f"{question}: {', '.join(free)}, or none of them.")
-        own = f"{project}-{services[0].name.lower()}".strip("_.-") if len(builds) > 1 else project
-        name = name or next((n for n in stated if n not in model.images.values()), own)
+            subject = f"image of the manifests is built from {dockerfile_of(first.build or {})}"
+            if not (name := user.choose(f"Which {subject}?", free)):
+                description.lacks("image", f"which {subject}: {', '.join(free)}, or none of them.")
+        free = [image for image in free if image != name]
+        own = f"{project}-{first.name.lower()}".strip("_.-") if len(groups) > 1 else project
+        name = name or repository_of(first.image)
+        name = name if name and name not in model.images.values() else own
         model.images |= dict.fromkeys((service.name for service in services), name)

@@ -16,7 +16,7 @@ _ROLES: dict[Role, str] = {
     r"|portainer.*|memcached|swagger-ui|visualizer",
     "store": r"postgres(ql)?|postgis|pgvector|timescaledb|mysql(-server)?|mariadb|valkey|mongo(db)?"
     r"|redis(-stack(-server)?)?|rabbitmq|minio|couchdb|cassandra|elasticsearch|opensearch|neo4j"
-    r"|(cp-)?kafka|influxdb|cockroach|clickhouse-server",
+    r"|(cp-)?kafka|influxdb|cockroach|clickhouse-server|azure-sql-edge",
     "proxy": r"nginx(-unprivileged|-proxy)?|caddy|haproxy|traefik|envoy",
 }
 
@@ -43,6 +43,8 @@ class Service:
     ports: dict[int, int] = field(default_factory=dict)
     """The ports that its file names, each with the one at which it is published, or else 0."""
     is_published: bool = False
+    is_job: bool = False
+    """Whether another service waits for it to complete, as for a migration."""
     probe_paths: list[str] = field(default_factory=list)
 
 

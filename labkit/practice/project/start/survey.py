@@ -43,9 +43,12 @@ class Survey:
 
     def _candidates(self) -> list[str]:
         built = [service for service in self.model.built if self._is_confirmed(service)]
-        servers = [service for service in built if service.name not in self.not_servers] or built
+        servers = list(filter(self._may_serve, built)) or built
         behind = [service for service in servers if service.role != "proxy"]
         return [service.name for service in behind or servers]
+
+    def _may_serve(self, service: Service) -> bool:
+        return not service.is_job and service.name not in self.not_servers
 
     def _is_confirmed(self, service: Service) -> bool:
         """Return whether its image is the project's. Answering at its port shows that."""
@@ -76,7 +79,12 @@ class Survey:
         """Complete the description, and name each key that is still missing."""
         self.choose_service()
         facts, model = self.description.facts, self.model
-        known = [service.name for service in model.services.values() if service.role == "store"]
+        servers = list(filter(self._may_serve, model.services.values()))
+        known = [service.name for service in servers if service.role == "store"]
+        for service in servers:
+            is_unknown = not (service.role or service.build or service.name in self.http_ports)
+            if is_unknown and service.name not in self.holders:
+                self.description.lacks("store", f"whether {service.name} keeps data.")
         if stores := list(dict.fromkeys([*known, *model.other_stores, *self.holders])):
             facts["store"] = stores if len(stores) > 1 else stores[0]
         if not self._candidates() or facts["builds"] == {facts.get("image"): "."}:

@@ -53,6 +53,7 @@ class Developer(BufferSurface):
         word = re.search(r"word\s+([a-z]+\d+)", self.stdout)[1]
         for path, body in self.requests:
             headers = {"Content-Type": "application/json"} if body.startswith("{") else {}
+            headers |= {"Authorization": "Bearer example-token"} if "orders" in path else {}
             request = Request(url + path, body.replace("WORD", word).encode() or None, headers)
             build_opener(ProxyHandler({})).open(request, timeout=30).close()
         return ""
@@ -93,3 +94,4 @@ def test_a_service_behind_compose_or_manifests_is_described(start, tmp_path, has
     for name in ("image", "service", "port", "stores"):
         assert getattr(application, name) == getattr(expected, name), user.stdout
     assert application.requests["read"] == "/orders/{{response.id}}", user.stdout
+    assert "example-token" not in (tmp_path / "labkit.toml").read_text()

@@ -92,6 +92,21 @@ def test_a_development_stage_is_not_released_unless_it_is_chosen(shop: Path) -> 
     assert read(shop, ["dev"]).facts["builds"] == {"my-shop": {"context": ".", "target": "dev"}}
 
 
+def test_a_dockerfile_for_development_and_an_unknown_store_are_in_doubt(shop: Path) -> None:
+    compose = """services:
+      web:
+        build: {dockerfile: Dockerfile.dev}
+        depends_on: {migrate: {condition: service_completed_successfully}}
+      migrate: {image: postgres}
+      sql: {image: a.example/mssql/server}
+    """
+    write(shop, {"compose.yaml": compose, "Dockerfile": STAGES, "Dockerfile.dev": STAGES})
+    assert gaps(read(shop)) == {"builds", "store"}
+    answered = read(shop, ["Dockerfile"], holders=["sql"])
+    assert answered.facts == {"image": "my-shop", "service": "web", "store": "sql"}
+    assert not gaps(answered)
+
+
 def test_a_build_argument_from_a_variable_is_named_and_not_saved(shop: Path) -> None:
     compose = 'services: {api: {build: {context: ., args: {SITE: shop, URL: "${URL}"}}}}'
     write(shop, {"compose.yaml": compose, "Dockerfile": "FROM node", ".env": "URL=s3cr3t"})
