@@ -194,10 +194,11 @@ def _request(line: str, header_lines: list[str]) -> Request:
     """Return the request for `METHOD PATH [BODY]`, or for only a path."""
     line = line.strip()
     line = f"GET {line}" if line.startswith(("/", "{{")) else line
-    match = re.fullmatch(rf"(\S+)\s+((?:{PLACEHOLDER.pattern}|\S)++)\s*(.*)", line, re.DOTALL)
-    if not match or (match[1] == "GET" and match[4]):
+    # A group inside the possessive repetition would make Python 3.11's re raise SystemError.
+    match = re.fullmatch(r"(\S+)\s+((?:\{\{[\w.\s-]+\}\}|\S)++)\s*(.*)", line, re.DOTALL)
+    if not match or (match[1] == "GET" and match[3]):
         raise InvalidParameter("must be a method, a path, and perhaps a body")
-    method, path, body = match[1], match[2], match[4]
+    method, path, body = match[1], match[2], match[3]
     types = [line for line in header_lines if _name_of(line) == "content-type"]
     looks_like_json = body.startswith(("{", "[")) and not PLACEHOLDER.match(body)
     if looks_like_json and all("json" in line for line in types):

@@ -46,9 +46,9 @@ def rewrite(request: Request, rule: Rule) -> Request:
     """Return the request with each value replaced by the rule's, encoded for its place."""
 
     def apply(place: Place, name: str, value: str) -> str:
-        # Text that the user has typed must not become a placeholder.
-        return rule(Field(place, name, re.sub(r"\{(?=\{)", "{ ", value)))
+        return rule(Field(place, name, _plain(value)))
 
+    request = replace(request, body=request.body and _plain(request.body))
     path, _, query = request.path.partition("?")
     segments = [unquote(segment) for segment in path.split("/")]
     path = "/".join(
@@ -59,9 +59,15 @@ def rewrite(request: Request, rule: Rule) -> Request:
         path += f"?{_form(query, partial(apply, 'parameter'))}"
     body = request.body and _body(request, request.body, partial(apply, "body"))
     headers = tuple(
-        (name, _header(name, value, partial(apply, "header"))) for name, value in request.headers
+        (name, _header(name, _plain(value), partial(apply, "header")))
+        for name, value in request.headers
     )
     return replace(request, path=path, body=body, headers=headers)
+
+
+def _plain(text: str) -> str:
+    """Return a recorded text in which nothing can be taken for a placeholder."""
+    return re.sub(r"\{(?=\{)", "{ ", text)
 
 
 _Apply = Callable[[str, str], str]
@@ -108,7 +114,7 @@ def _json(value: object, name: str, apply: _Apply, depth: int) -> str:
         raise RecursionError
     if isinstance(value, dict):
         pairs = (
-            f"{json.dumps(key)}: {_json(item, key, apply, depth + 1)}"
+            f"{json.dumps(_plain(key))}: {_json(item, key, apply, depth + 1)}"
             for key, item in value.items()
         )
         return f"{{{', '.join(pairs)}}}"

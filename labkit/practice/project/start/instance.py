@@ -143,8 +143,9 @@ class Instance:
             part.health_check = " ".join(check.get("Test") or ())
             with suppress(LabkitError), closing(self._trial.lab_client()) as lab:  # it may end now
                 part.log = tail(self._trial.node.logs(container.id), 8)[-1500:]
-                path = f"/v1/diagnosis/sockets?node={node}&id={container.id}"
-                for protocol, host, port, _ in lab.json("GET", path)["listeners"]:
+                query = {"node": node, "id": container.id}
+                sockets = lab.json("GET", "/v1/diagnosis/sockets", query=query)
+                for protocol, host, port, _ in sockets["listeners"]:
                     ports = part.loopback_ports if ip_address(host).is_loopback else part.ports
                     if protocol == "tcp" and port not in ports:
                         ports.append(port)

@@ -127,7 +127,8 @@ def _source_of_key(field: Field, earlier: Sequence[Recorded]) -> Source | None:
     def rank(source: Source) -> tuple[bool, bool]:
         """On empty data every first key is 1, so prefer that of the thing which the name says."""
         is_own_key = source.name.lower().strip("_") in ("", "id", "pk", "uuid")
-        place = source.query.argument + (source.exchange.request.path if is_own_key else "")
+        collection = source.exchange.request.path.rstrip("/").rpartition("/")[2]
+        place = source.query.argument + (collection if is_own_key else "")
         return noun not in place.lower(), not is_own_key
 
     best = min(sources, key=rank, default=None)
