@@ -50,7 +50,8 @@ def derive(recording: Sequence[Recorded], word: str, dotenv: Mapping[str, str]) 
         variants.insert(1, (writes[0], True, False))
     if writes[0].has_origin:
         variants.append((writes[0], False, True))
-    proposals, problem = [], None
+    proposals: list[Proposal] = []
+    problem = None
     for number, (write, is_flipped, has_origin) in enumerate(variants):
         tables = []
         for read in _reads(recording, write, word):

@@ -81,8 +81,8 @@ class Recorder:
         is_asset = request.method == "GET" and _ASSET.search(response.content_type)
         is_noise = is_asset or request.method in ("HEAD", "OPTIONS") or _STREAM_PATH.search(path)
         if not is_noise and len(body) <= BODY_MAX:
-            text = body.decode(errors="replace") if body else None
-            sent = Request(request.method, path, tuple(headers), text)
+            typed = body.decode(errors="replace") if body else None
+            sent = Request(request.method, path, tuple(headers), typed)
             self._keep(Recorded(sent, response.status, response.headers.items(), content))
         return reply
 

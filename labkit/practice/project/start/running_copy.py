@@ -60,7 +60,8 @@ class RunningCopy:
             listener = socket.create_server(("127.0.0.1", 0))
             listener.setblocking(False)
             asyncio.run_coroutine_threadsafe(self._accept(listener, endpoint), self._loop)
-            self._targets[endpoint] = Target(*listener.getsockname(), timeout_s=REQUEST_S)
+            host, port = listener.getsockname()
+            self._targets[endpoint] = Target(host, port, timeout_s=REQUEST_S)
         return self._targets[endpoint]
 
     async def _accept(self, listener: socket.socket, endpoint: Endpoint) -> None:

@@ -130,7 +130,7 @@ def _record(
             published = survey.model.services[endpoint.service].ports.get(endpoint.port, 0)
             recorder = recorders[endpoint] = Recorder(copy.target(endpoint), published)
             copy.run(recorder.start())
-            stack.callback(lambda stop=recorder.stop: copy.run(stop()))
+            stack.callback(copy.run, recorder.stop())
             port = relayed_port(recorder.port) or recorder.port
             note = f", in place of port {published}" if published not in (0, port) else ""
             lines.append(f"    http://localhost:{port}/    {endpoint.service}{note}")
@@ -225,38 +225,40 @@ def _prove(
     dotenv: dict[str, str],
 ) -> None:
     """Replay proposals, each on a new copy, and record the first that holds."""
-    user, reasons, remaining = survey.user, [], list(use.proposals)
-    while remaining and len(reasons) < _ATTEMPTS_MAX:
-        proposal = remaining.pop(0)
-        user.say(
-            "", f"Replaying {'another reading of ' * bool(reasons)}your requests on a new copy."
-        )
+    user, remaining, is_first = survey.user, list(use.proposals), True
+    for _ in range(_ATTEMPTS_MAX):
+        proposal = remaining[0]
+        subject = "your requests" if is_first else "another reading of your requests"
+        user.say("", f"Replaying {subject} on a new copy.")
         try:
             with start() as copy:
                 if not {server, use.endpoint} <= {*observation.http_endpoints(copy, survey.model)}:
                     raise Unavailable(f"{use.endpoint.service} does not answer")
-                if not reasons:
+                if is_first:
                     _find_health(copy, survey, server, use.recording)
                     _ask_for_health(copy, survey, server)
                 failure = copy.run(proof.replay(proposal, copy.target(use.endpoint)))
         except CommandError:
             raise
-        except (LabkitError, OSError) as error:
-            failure = proof.Failure(f"the copy did not start: {error}")
+        except (LabkitError, OSError) as error:  # which says nothing about the proposal
+            user.say(f"  The copy did not start: {error}")
+            continue
         if failure is None:
             user.say(f"  {proof.WRITES} writes were made, and read back.")
-            survey.description.facts |= proposal.table
-            for name in sorted(proposal.variables.keys() - dotenv.keys()):
-                reason = (
-                    f"the secret that you typed. Add {name}=… to .env, and keep that out of Git."
-                )
-                survey.description.lacks(
-                    "setup" if "setup" in proposal.table else "headers", reason
-                )
+            _accept(proposal, survey, dotenv)
             return
         user.say(f"  That has failed: {failure.reason}")
-        reasons.append(failure.reason)
+        remaining, is_first = remaining[1:], False
         if not failure.is_of_read:
             remaining = [other for other in remaining if other.writing != proposal.writing]
+        if not remaining:
+            break
     reason = "the replay of your requests has failed, so they are not saved."
     survey.description.lacks("write", f"{reason} Start again, or see Scenarios in the manual.")
+
+
+def _accept(proposal: Proposal, survey: Survey, dotenv: dict[str, str]) -> None:
+    survey.description.facts |= proposal.table
+    for name in sorted(proposal.variables.keys() - dotenv.keys()):
+        reason = f"the secret that you typed. Add {name}=… to .env, and keep that out of Git."
+        survey.description.lacks("setup" if "setup" in proposal.table else "write", reason)
