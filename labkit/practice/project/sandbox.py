@@ -91,6 +91,7 @@ def open_copy(
         if description is not None:
             (folder / "project" / FILE).unlink(missing_ok=True)  # it may be a link
             replace_file(folder / "project" / FILE, description)
+            os.utime(folder / "project" / FILE, (0, 0))  # so that a second copy is not built anew
         with (
             disposable_labs(learner, folder, images, notify) as open_lab,
             closing(open_lab()) as lab,

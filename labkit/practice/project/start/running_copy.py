@@ -103,21 +103,23 @@ def _call(lab: BaseLab, source: str) -> dict[str, Any]:
     return dict(json.loads(run_cell(lab, source).splitlines()[-1]))
 
 
+def provisional_facts(model: Model, description: Description) -> dict[str, Any]:
+    """Return a description with which the trials can deploy the copy. It is never saved."""
+    first = min(model.built, key=lambda service: (not service.is_published, not service.ports))
+    port = next(iter(first.ports), STAND_INS["port"])
+    own = {"image": model.images[first.name], "service": first.name, "port": port}
+    return STAND_INS | own | description.facts
+
+
 @contextmanager
 def running_copy(
     learner: Selection,
     directory: Path,
     model: Model,
-    description: Description,
+    facts: dict[str, Any],
     notify: Callable[[str], None],
 ) -> Iterator[RunningCopy]:
     """Build and start the application as a check does, with no data. Raises LabkitError."""
-    first = min(model.built, key=lambda service: (not service.is_published, not service.ports))
-    port = next(iter(first.ports), STAND_INS["port"])
-    facts = {key: value for key, value in description.facts.items() if key != "store"}
-    facts = (
-        STAND_INS | {"image": model.images[first.name], "service": first.name, "port": port} | facts
-    )
     try:
         trial = trial_for(model.platform, directory, parse_application(facts, directory))
     except Unmet as error:

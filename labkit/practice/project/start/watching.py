@@ -20,7 +20,12 @@ from labkit.practice.project.start.instance import Part
 from labkit.practice.project.start.model import Service
 from labkit.practice.project.start.recorder import Recorder
 from labkit.practice.project.start.recording import Recorded, new_word
-from labkit.practice.project.start.running_copy import Endpoint, RunningCopy, running_copy
+from labkit.practice.project.start.running_copy import (
+    Endpoint,
+    RunningCopy,
+    provisional_facts,
+    running_copy,
+)
 from labkit.practice.project.start.survey import Survey
 
 _VISITED_MAX = 20
@@ -40,7 +45,8 @@ class _Use:
 def watch(learner: Selection, directory: Path, survey: Survey) -> None:
     """Run the application, and add what it shows. If it cannot be, the model gets its obstacle."""
     user, word, dotenv = survey.user, new_word(), _dotenv(directory)
-    start = partial(running_copy, learner, directory, survey.model, survey.description)
+    facts = provisional_facts(survey.model, survey.description)
+    start = partial(running_copy, learner, directory, survey.model, facts)
     user.say("Building and starting a copy of the application, in a disposable lab.")
     with ExitStack() as stack:
         try:
