@@ -3,6 +3,7 @@
 python -m docs.reference > docs/magics.md
 python -m docs.reference tutorial > docs/tutorial.md
 python -m docs.reference questions > docs/questions.md
+python -m docs.reference milestones
 python -m docs.reference api docs/python-api.md
 python -m docs.reference hours README.md docs/teaching.md
 """
@@ -247,6 +248,15 @@ def _written_defaults(target: Any) -> dict[str, str]:
     return defaults
 
 
+def write_milestone_pages() -> None:
+    """Write the course's page of each milestone from its template in practice/project/pages."""
+    from labkit.practice.project.pages import course_page
+    from labkit.records.course.course_config import MILESTONE_PAGES
+
+    for number, name in enumerate(MILESTONE_PAGES, 1):
+        (Path(__file__).parents[1] / name).write_text(course_page(number), "utf-8")
+
+
 if __name__ == "__main__":
     match sys.argv[1:]:
         case []:
@@ -255,6 +265,8 @@ if __name__ == "__main__":
             print(tutorial_page(), end="")
         case ["questions"]:
             print(questions_page(), end="")
+        case ["milestones"]:
+            write_milestone_pages()
         case ["api", path]:
             Path(path).write_text(with_signatures(Path(path).read_text("utf-8")), "utf-8")
         case ["hours", *paths] if paths:

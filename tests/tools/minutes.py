@@ -2,7 +2,8 @@
 
     python -m tests.tools.minutes [NN...] [--write]
 
-`--write` states the estimates in the chapters, in exercise.toml and in project.md. The rates are
+`--write` states the estimates in the chapters, in exercise.toml and in the milestones' pages.
+The rates are
 assumptions about a beginner who reads English as a second language; no learner was timed. Code is
 counted in words, so that a manifest takes equally long in block style and in flow style.
 """
@@ -14,11 +15,13 @@ import re
 from collections import defaultdict
 from dataclasses import dataclass
 
+from docs.reference import write_milestone_pages
 from labkit.lessons.outline.index import exercise_minutes
 from labkit.lessons.outline.project import milestone_steps
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.practice.project.files import files_of
-from labkit.records.course.course_config import PROJECT, load_course
+from labkit.practice.project.pages import course_page
+from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import course_files
 from labkit.records.course.exercise_source import read_exercise_notebook, solved
 from labkit.records.course.files import chapter_document, chapter_path
@@ -138,11 +141,7 @@ def minutes_to_state(folder):
 
 def milestone_estimate(number):
     """Return a milestone's estimate. Lines that an earlier solution has are copied, not typed."""
-    page = (course_files() / PROJECT).read_text(encoding="utf-8")
-    sections = re.split(r"(?m)^## ", page)
-    [text] = [section for section in sections if section.startswith(f"{number}. ")]
-    if number == 1:
-        text += sections[0] + sections[1]  # the introduction and the setup
+    text = course_page(number)
     estimate = Estimate(typing_s=EXERCISE_ANSWER_S, waiting_s=MILESTONE_CHECK_S)
     for position, piece in enumerate(text.split("```")):
         if position % 2:
@@ -161,11 +160,12 @@ def solution_lines(number):
 
 
 def write_milestone(number):
-    path = course_files() / PROJECT
+    path = course_files() / f"labkit/practice/project/pages/{number:02}.md.in"
     minutes = 5 * math.ceil(milestone_estimate(number).minutes / 5)
-    stated = rf"(?m)(^## {number}\. .*\n\n.* About )\d+"
+    stated = r"(\A# .*\n\n.* About )\d+"
     text = re.sub(stated, rf"\g<1>{minutes}", path.read_text(encoding="utf-8"))
     path.write_text(text, encoding="utf-8")
+    write_milestone_pages()
 
 
 def write_chapter(lesson):

@@ -13,7 +13,7 @@ from urllib.parse import quote
 from labkit.lessons.outline.index import ChapterInfo, chapters_of, exercise_title, lesson_of
 from labkit.lessons.outline.lesson import Lesson, Part, Step
 from labkit.lessons.outline.project import MilestoneStep, milestone_steps
-from labkit.records.course.course_config import PROJECT, Course, Route
+from labkit.records.course.course_config import Course, Route
 from labkit.records.course.markdown import escape_markdown
 from labkit.records.course.markup import is_on_route, source_of
 
@@ -219,7 +219,7 @@ class Navigation:
             lines.append(f"- Practice with [{exercise_title(exercise)}]({target})")
         for step in self.milestones:
             if step.chapter == chapter.number:
-                link = f"[milestone {step.number}, {step.title}]({Path(PROJECT).name})"
+                link = f"[milestone {step.number}, {step.title}]({Path(step.path).name})"
                 lines.append(f"- Take your project to {link}, about {step.minutes} minutes")
         routes = [route for route in self.routes if chapter.number in route.chapters]
         steps = {r.title: self._continuation(r, chapter.number) for r in routes or self.routes}

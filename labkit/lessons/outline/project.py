@@ -1,17 +1,16 @@
-"""The project's milestones as steps of a route, read from the page that states them."""
+"""The project's milestones as steps of a route, read from the pages that state them."""
 
 from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from functools import cache
 
 from labkit.base.files.text_files import read_text
-from labkit.records.course.course_config import PROJECT, Course
+from labkit.records.course.course_config import MILESTONE_PAGES, PROJECT, Course
+from labkit.records.course.course_directory import builtin_course
 
-_OPENING = re.compile(
-    r"^## (\d+)\. (.+)\n\n\*[^*\n]*\]\((\d\d)-[^)\n]*\.ipynb\)[^*\d\n]*(\d+)[^*\n]*\*", re.MULTILINE
-)
-"""A numbered heading, and in italics the link to a chapter and then the number of minutes."""
+_OPENING = re.compile(r"# Milestone (\d+): (.+)\n\n\*After \[chapter (\d\d)\].* About (\d+) min")
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,14 +21,20 @@ class MilestoneStep:
     title: str
     chapter: str
     minutes: int
+    path: str
+    """Its page, in the course and in a copy."""
 
 
-def milestone_steps(course: Course) -> list[MilestoneStep]:
+@cache
+def all_milestone_steps() -> tuple[MilestoneStep, ...]:
+    """Return the milestones in order. They are labkit's in every course, as their checks are."""
+    steps = []
+    for path in MILESTONE_PAGES:
+        for number, title, chapter, minutes in _OPENING.findall(read_text(builtin_course() / path)):
+            steps.append(MilestoneStep(int(number), title, chapter, int(minutes), path))
+    return tuple(steps)
+
+
+def milestone_steps(course: Course) -> tuple[MilestoneStep, ...]:
     """Return the milestones in order, or none if the course does not list the project."""
-    page = course.root / PROJECT
-    if page not in course.files:
-        return []
-    return [
-        MilestoneStep(int(number), title, chapter, int(minutes))
-        for number, title, chapter, minutes in _OPENING.findall(read_text(page))
-    ]
+    return all_milestone_steps() if course.root / PROJECT in course.files else ()

@@ -25,6 +25,10 @@ CHAPTER_NAME = re.compile(r"\d\d-[a-z0-9-]+")
 TOPIC_NAMES = ("containers", "images", "volumes", "networks", "compose", "swarm", "kubernetes")
 """The topics of drills, under which a chapter's predictions are counted too."""
 PROJECT = "notebooks/project.md"
+MILESTONE_PAGES = tuple(f"notebooks/milestone-{number:02}.md" for number in range(1, 15))
+POLL_STARTER = "notebooks/project/start"
+POLL_FOLDER = "project"
+"""The folder of a course copy in which the learner builds the poll."""
 _PROJECT_ROUTES = {("labkit-course", "short"), ("labkit-course", "full")}
 """The routes of which the project's milestones are steps, each with the ID of its course."""
 RELEASED_IDS = "notebooks/released-ids.json"

@@ -10,7 +10,7 @@ from pathlib import Path
 from urllib.parse import unquote
 
 from labkit.base.files.text_files import read_text
-from labkit.records.course.course_config import Course
+from labkit.records.course.course_config import MILESTONE_PAGES, PROJECT, Course
 from labkit.records.course.course_directory import builtin_course
 from labkit.records.course.exercise_source import exercise_file, prose_for_students
 from labkit.records.course.markdown import link_addresses
@@ -108,6 +108,8 @@ def supporting_files_with_reasons(course: Course) -> dict[str, tuple[Path, str]]
     if course.page:
         pages["start.md"] = course.page
     pending = deque([(GLOSSARY, "start.md")])
+    if PROJECT in files:  # the course panel opens them, also if the course has its own overview
+        pending.extend((name, PROJECT) for name in MILESTONE_PAGES)
     for page, path in pages.items():
         pending.extend((target, page) for target in links_in(page, path))
     while pending:
