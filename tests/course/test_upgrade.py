@@ -26,7 +26,8 @@ from labkit.base.polling import wait_until
 from labkit.client.disposable_lab import DisposableLab
 from labkit.instructor.authoring.course.walkthrough import Walkthrough
 from labkit.lessons.outline.lesson import read_lesson
-from labkit.lessons.progress.store import chosen_route, milestones_done, parts_done, steps_done
+from labkit.lessons.progress.projects import milestones_done
+from labkit.lessons.progress.store import chosen_route, parts_done, steps_done
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.lessons.tutor.upgrade_advice import changed_output_warning
 from labkit.records.course.course_config import load_course

@@ -77,6 +77,7 @@ def test_only_the_store_reads_and_writes_progress() -> None:
         "labkit.grading.handin.kept_points",
         "labkit.practice.drills.incident_trial",
         "labkit.practice.project.findings",
+        "labkit.lessons.progress.projects",
         "labkit.lessons.progress.store",
         "labkit.lessons.recording.lesson_transcript",
         "labkit.grading.sandbox.lab",

@@ -14,12 +14,12 @@ from labkit.lessons.outline.index import ChapterInfo, exercise_minutes, exercise
 from labkit.lessons.outline.lesson import Lesson
 from labkit.lessons.outline.navigation import LAST_PAGE, Navigation, part_address
 from labkit.lessons.outline.project import MilestoneStep
+from labkit.lessons.progress.projects import milestones_done, milestones_exempt
 from labkit.lessons.progress.review import cards, topic_results
 from labkit.lessons.progress.store import (
     chosen_route,
     finished,
     last_part,
-    milestones_done,
     progress_snapshot,
     steps_done,
 )
@@ -84,7 +84,7 @@ def upcoming_milestone(
     A milestone follows its finished chapter. One that the learner has passed over waits until the
     route has no open part.
     """
-    done = milestones_done()
+    done = milestones_done() | milestones_exempt()
     steps = [step for step in navigation.milestones if step.number not in done]
     route = _on_route(contents, navigation.route)
     unfinished = {entry.chapter.number for entry in route if not (entry.done or entry.is_optional)}
@@ -225,7 +225,7 @@ def _continue_lines(navigation: Navigation, contents: list[ContentsLine]) -> lis
     if not navigation.chapters:
         return ["This course has no chapter yet. Its exercises are listed below.", ""]
     if step := upcoming_milestone(navigation, contents):
-        link = f"[Your project]({PROJECT})"
+        link = f"[Your project]({step.path})"
         return [f"**Continue here:** {link}, milestone {step.number}: {step.title}.", ""]
     verb = "Continue" if last_part() or any(entry.done for entry in contents) else "Start"
     upcoming = {
@@ -411,7 +411,7 @@ def _row(parts: list[ContentsLine], section: Section, milestones: list[Milestone
     for step in milestones:
         if step.chapter == chapter.number:
             mark = "✓" if step.number in milestones_done() else "○"
-            practice.append(f"{mark} [Milestone {step.number}]({PROJECT}), {step.minutes} min")
+            practice.append(f"{mark} [Milestone {step.number}]({step.path}), {step.minutes} min")
     titles = "<br>".join(
         f"{'✓' if part.done else '○'} {escape_markdown(part.title)}" for part in parts
     )

@@ -3,9 +3,9 @@
 The files are in the answers directory (`records/course/answers.py`):
 
     course      `route`; `ran:NN` and `parts:NN`, the IDs of a chapter's steps that ran and of its
-                finished parts; `attempts:NN`, the failures at each requirement; `milestones`
-    places      `last-part`, in which a step last succeeded; `last-cells`, the cells on screen;
-                `project`, the directory of the learner's project
+                finished parts; `attempts:NN`, the failures at each requirement; and the keys
+                of `projects.py`
+    places      `last-part`, in which a step last succeeded; `last-cells`, the cells on screen
     marks       an exercise's latest marks, for the course panel; no grader reads them.
                 `scores:NAME` has each check's score, and `SOURCE:NAME` a score, its maximum and
                 the identity of the checks that gave it
@@ -171,27 +171,6 @@ def record_attempt(number: str, step: str, report: Checklist | None) -> None:
     if step not in steps_done(number):
         with suppress(LabkitError):  # a statistic must not replace the learner's feedback
             update(f"attempts:{number}", add, exercise=_COURSE)
-
-
-def milestones_done() -> set[int]:
-    """Return the numbers of the project's milestones that have passed their check."""
-    return {int(number) for number in _stored_ids("milestones") if number.isdecimal()}
-
-
-def chosen_project() -> Path | None:
-    """Return the directory in which `project start` last ran, if any."""
-    path = _read(_PLACES).get("project")
-    return Path(path) if isinstance(path, str) else None
-
-
-def record_project(directory: Path) -> None:
-    """Record the directory of the learner's project."""
-    update("project", lambda _: str(directory), exercise=_PLACES)
-
-
-def record_milestone(number: int) -> None:
-    """Record that a milestone has passed its check."""
-    _add_id("milestones", str(number))
 
 
 def complete_step(lesson: Lesson, step: Step) -> bool:

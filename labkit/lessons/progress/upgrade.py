@@ -16,10 +16,14 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
 from collections.abc import Iterator, Mapping
 from functools import cache
 from pathlib import Path
 from typing import Any
+
+from labkit.records.course.course_config import POLL_FOLDER
+from labkit.records.course.course_copy import MARK
 
 _FINISHED_SHARE = 0.8
 
@@ -41,6 +45,30 @@ def upgrade_progress(stored: Mapping[str, list[Any]]) -> dict[str, list[Any]]:
                 upgraded.setdefault(new_key, [])
                 translated.setdefault(new_key, []).append(new_value)
     return {key: [*translated.get(key, ()), *values] for key, values in upgraded.items()}
+
+
+def upgrade_projects(
+    course: Mapping[str, list[Any]], places: Mapping[str, Any]
+) -> dict[str, list[Any]]:
+    """Return the values of the file `course`, with the milestones under their project's key.
+
+    Releases up to 0.11 had one list of milestones, and kept the folder of the last `project start`
+    in the file `places`. Neither is written any more, so that folder owns the list for good.
+    """
+    upgraded, location = dict(course), places.get("project")
+    if isinstance(location, str):
+        # They stored the poll's folder as an absolute path too, and the copy may have moved since.
+        folder = Path(location)
+        is_in_copy = os.path.isfile(folder.parent / MARK) or not os.path.isdir(folder.parent)
+        if folder.name == POLL_FOLDER and is_in_copy:
+            location = POLL_FOLDER
+        upgraded["project"] = [location, *course.get("project", ())]
+    else:
+        location = POLL_FOLDER
+    if "milestones" in course:
+        key = f"milestones:{location}"
+        upgraded[key] = [*upgraded.pop("milestones"), *course.get(key, ())]
+    return upgraded
 
 
 def lacks_checks(mark: object) -> bool:

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
-import os
 import shutil
 import sys
 from html import escape
@@ -12,13 +10,12 @@ from pathlib import Path
 from textwrap import fill
 
 from labkit.base.errors import InvalidParameter, SystemFailure, Unsupported
-from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
 from labkit.commands.grammar.tree import Call
 from labkit.commands.output_file import validate_output_path, write_output
 from labkit.practice.project.assessment.report import by_reason, headline, html_of, totals
 from labkit.practice.project.assessment.results import Assessment, Result
-from labkit.records.labs.disk_usage import project_store
+from labkit.practice.project.results import report_path
 
 FLAGS = """\
 --json          | Print the results as JSON, and the progress to stderr
@@ -31,12 +28,6 @@ _FRAME = (
     '<iframe sandbox title="The report" srcdoc="{}" '
     'style="width:100%;height:70vh;border:1px solid #8886;border-radius:6px"></iframe>'
 )
-
-
-def report_path(paths: LabPaths, directory: Path) -> Path:
-    """Return where the last report on a project lies. In the project, it would enter builds."""
-    digest = hashlib.sha256(os.fsencode(directory.resolve())).hexdigest()[:12]
-    return project_store(paths) / "reports" / f"{digest}.html"
 
 
 def refuse_flags(call: Call) -> None:
@@ -60,7 +51,7 @@ def run(call: Call, directory: Path) -> int:
         path = call.cwd / Path(call.flags["report"]).expanduser()
         validate_output_path(path)  # now, and not after some minutes
     else:
-        path = report_path(selection.paths, directory)
+        path = report_path(directory)
 
     def notify(text: str) -> None:
         write(_wrapped(text))
@@ -84,7 +75,7 @@ def run(call: Call, directory: Path) -> int:
 
 def _save(path: Path, html: str) -> None:
     try:
-        path.parent.mkdir(parents=True, exist_ok=True)
+        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:
         raise SystemFailure(
             f"cannot write the report to {path}: {error.strerror}", hint="name a file with --report"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -12,7 +12,7 @@ from shlex import quote
 from textwrap import TextWrapper
 from typing import TYPE_CHECKING
 
-from labkit.base.errors import CommandError, Conflict, InvalidParameter, LabkitError, NotFound
+from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
 from labkit.base.kubeapi.programs import tools_directory
 from labkit.client import LabClient, ensure_daemon, inherited
 from labkit.client.lab_selection import OWN, current_name
@@ -25,22 +25,19 @@ from labkit.commands.terminal import run_for_lab
 from labkit.lessons.checks.card import EVIDENCE_INDENT, Card, Remark, RequirementRow
 from labkit.lessons.copy.learner_copy import refresh_start_page
 from labkit.lessons.outline.navigation import Navigation
-from labkit.lessons.progress.store import (
-    chosen_route,
-    milestones_done,
-    record_milestone,
-    record_project,
-)
-from labkit.load.application import FILE, described_directory, read_application
+from labkit.lessons.progress import projects
+from labkit.lessons.progress.store import chosen_route
+from labkit.load.application import FILE, read_application
 from labkit.practice.drills.session import chapter_title, program, say
-from labkit.practice.project import check_command, draft, files
+from labkit.practice.project import check_command, files, folder
 from labkit.practice.project.assignment import write_exercise
 from labkit.practice.project.borrowed import borrowed
 from labkit.practice.project.check import check_project
 from labkit.practice.project.findings import Findings
 from labkit.practice.project.milestones import MILESTONES, Milestone
 from labkit.practice.project.release import SCRIPT
-from labkit.practice.project.upgrade import describe_poll
+from labkit.practice.project.results import store_result
+from labkit.practice.project.upgrade import upgrade_poll
 from labkit.records.course.course_config import load_course
 from labkit.records.course.course_directory import course_files
 
@@ -49,12 +46,13 @@ if TYPE_CHECKING:
 
 
 _NOT_JUDGED = 3
-_DIRECTORY = "--dir string | The project's directory; by default the one that you last started"
+_DIRECTORY = "--dir string | The project's folder"
 _SHELL = '--shell string | Shell syntax to print: sh or fish (default "sh")'
 TABLE = Tree(
     program="project",
     description="Carry an application of your own through the course\n\n"
-    "notebooks/project.md in your copy of the course describes the milestones.",
+    "A project is a folder. A command works on the one that you are in, or else on the one that\n"
+    "you last started.",
     commands=(
         Command(
             "shell",
@@ -68,18 +66,27 @@ TABLE = Tree(
         Command(
             "start",
             "[OPTIONS]",
-            "Create the poll's directory, or describe the repository that you are in\n\n"
-            f"In a directory with a Dockerfile or a Compose file, it only writes {FILE}.",
+            "Make the repository that you are in your project, or else the course's poll\n\n"
+            f"In your own repository, it runs the application, and only writes {FILE}.",
             "cli:start",
+            (0, 0),
+            flags=f"{_DIRECTORY}\n--poll | Create the course's poll, or return to it",
+        ),
+        Command(
+            "list",
+            "[OPTIONS]",
+            "List the milestones, and mark those that you passed",
+            "cli:list_milestones",
             (0, 0),
             flags=_DIRECTORY,
         ),
         Command(
-            "list",
-            "",
-            "List the milestones, and mark those that you passed",
-            "cli:list_milestones",
-            (0, 0),
+            "show",
+            "[OPTIONS] MILESTONE",
+            "Print a milestone's page, in the project's names",
+            "cli:show",
+            (1, 1),
+            flags=_DIRECTORY,
         ),
         Command(
             "check",
@@ -156,45 +163,56 @@ def milestone_of(call: Call) -> Milestone:
     )
 
 
-def _directory(call: Call) -> Path:
-    given, cwd = call.flags["dir"], call.cwd.absolute()
-    directory = (
-        (cwd / Path(given).expanduser()).resolve() if given else files.default_directory(cwd)
+def _given_directory(call: Call) -> Path | None:
+    return (
+        (call.cwd / Path(call.flags["dir"]).expanduser()).resolve() if call.flags["dir"] else None
     )
-    if files.is_poll(directory):
-        describe_poll(directory)
+
+
+def _directory(call: Call) -> Path:
+    """Return the folder of the project that a command is for. Raises NotFound if it is gone."""
+    directory = _given_directory(call) or folder.project_for(call.cwd.resolve())
+    upgrade_poll(directory)
+    return directory
+
+
+def _begun_directory(call: Call) -> Path:
+    """Like `_directory`, and create the poll for a learner who has no project yet."""
+    directory = _directory(call)
+    if directory == projects.current_project():
+        files.begin_poll()
     return directory
 
 
 def start(call: Call) -> None:
     """Run `project start`."""
-    directory, cwd = _directory(call), call.cwd.resolve()
-    if not call.flags["dir"] and draft.is_repository(cwd) and not files.is_in_course(cwd):
-        directory = described_directory(cwd) or cwd
-    if (directory / FILE).exists() and not read_application(directory).requirements:
-        say(call, f"Your project is in {directory}", f"{FILE} describes it.")
-    elif draft.is_repository(directory) and not (directory / FILE).exists():
-        _describe(call, directory)
-    else:
-        written, _ = files.catch_up(directory, 0)
-        say(call, f"Your project is in {directory}", f"Added {', '.join(written) or 'nothing'}.")
-    record_project(directory)
+    from labkit.practice.project.start.command import describe  # it loads aiohttp
 
-
-def _describe(call: Call, directory: Path) -> None:
-    fields = draft.observe(directory, partial(say, call))
-    say(call, "Found in your files:", *(f"  {key}: {value}" for key, value in fields.items()))
-    if call.surface.interactive:
-        with suppress(CommandError):  # the input has ended
-            draft.complete(fields, partial(call.surface.ask, flag=FILE), partial(say, call))
-    files.add_file(directory, FILE, draft.text_of(fields).encode())
-    missing = ", ".join(f"`{key}`" for key in draft.missing(fields))
-    task = f"Fill in {missing} there" if missing else "Correct whatever is wrong there"
-    say(
-        call,
-        f"Wrote {directory / FILE}, and changed nothing else.",
-        f"{task}, and then run: {program(call)} project check 1",
+    cwd, wants_poll = call.cwd.resolve(), call.flags["poll"]
+    directory = _given_directory(call) or (
+        projects.poll_directory() if wants_poll else folder.project_to_start(cwd)
     )
+    upgrade_poll(directory)
+    is_poll = folder.is_for_poll(directory, is_requested=wants_poll)
+    say(call, f"Your project is in {directory}")
+    if previous := folder.follow_move(directory):
+        say(call, f"It was in {previous} before, and keeps its milestones.")
+    try:
+        if is_poll:
+            written, _ = files.catch_up(directory, 0)
+            say(call, f"Added {', '.join(written) or 'nothing'}.")
+        else:
+            describe(call, directory)
+    finally:
+        if (directory / FILE).is_file():  # also an unfinished one, which the editor can then open
+            projects.choose_project(directory)
+            _note_progress(directory)
+
+
+def _note_progress(directory: Path) -> None:
+    folder.remember(directory)
+    if copy := projects.course_folder():
+        refresh_start_page(copy)
 
 
 def add_workflow(call: Call) -> None:
@@ -203,17 +221,16 @@ def add_workflow(call: Call) -> None:
     if not (directory / SCRIPT).is_file():
         raise NotFound(
             f"cannot add a workflow: {directory} has no {SCRIPT} for it to run",
-            hint="milestone 13 in notebooks/project.md writes it",
+            hint=f"milestone 13 writes it: {program(call)} project show 13",
         )
     files.add_file(directory, files.WORKFLOW, files.workflow())
     say(call, f"Wrote {files.WORKFLOW}. Its first lines list the settings that it needs.")
 
 
 def shell(call: Call) -> None:
-    """Run `project shell`. It creates the project if there is none."""
-    directory, is_fish = _directory(call), call.flags["shell"] == "fish"
-    if not directory.exists():
-        files.catch_up(directory, 0)
+    """Run `project shell`. It creates the poll if there is no project yet."""
+    directory, is_fish = _begun_directory(call), call.flags["shell"] == "fish"
+    folder.require_folder(directory)
     selection, settings = inherited.for_lesson(call.client.selection, needs_lab=True)
     if settings:
         call.surface.hint(inherited.notice(settings))
@@ -230,10 +247,21 @@ def shell(call: Call) -> None:
 
 def list_milestones(call: Call) -> None:
     """Run `project list`."""
-    done = milestones_done()
+    directory = _directory(call)
+    done, exempt = projects.milestones_done(directory), projects.milestones_exempt(directory)
+    if directory.is_dir():
+        say(call, f"Your project is in {directory}")
     for milestone in MILESTONES:
-        mark = "✓" if milestone.number in done else "○"
-        say(call, f" {mark} {milestone.number:2}  {milestone.title} (chapter {milestone.chapter})")
+        mark = "✓" if milestone.number in done else "-" if milestone.number in exempt else "○"
+        remark = "does not apply" if milestone.number in exempt else f"chapter {milestone.chapter}"
+        say(call, f" {mark} {milestone.number:2}  {milestone.title} ({remark})")
+
+
+def show(call: Call) -> None:
+    """Run `project show`."""
+    from labkit.practice.project.pages import milestone_page  # it loads Jinja
+
+    call.surface.out(milestone_page(milestone_of(call).number, _begun_directory(call)))
 
 
 def check(call: Call) -> int:
@@ -242,7 +270,7 @@ def check(call: Call) -> int:
         return check_command.run(call, _directory(call))
     check_command.refuse_flags(call)
     milestone, directory = milestone_of(call), _directory(call)
-    say(call, f"Checking milestone {milestone.number}, {milestone.title}.")
+    say(call, f"Checking milestone {milestone.number}, {milestone.title}, in {directory}")
 
     def show_progress(entry: str) -> None:
         for line in entry.splitlines():
@@ -253,9 +281,12 @@ def check(call: Call) -> int:
     card = _card(call, milestone, findings)
     if milestone is MILESTONES[-1]:
         card = replace(card, remarks=[*_borrowings(directory), *card.remarks])
+    store_result(directory, milestone.number, card.html)
+    if card.outcome == "met" and not findings.exemption:
+        projects.record_milestone(milestone.number, directory)
+    projects.record_exemption(milestone.number, directory, is_exempt=bool(findings.exemption))
     if card.outcome == "met":
-        record_milestone(milestone.number)
-        refresh_start_page(directory.parent)
+        _note_progress(directory)
     call.surface.rich(f"\n{_wrapped(card.text)}\n", card.html)
     return {"met": 0, "unmet": 1}.get(card.outcome, _NOT_JUDGED)
 
@@ -276,7 +307,7 @@ def _card(call: Call, milestone: Milestone, findings: Findings) -> Card:
         steps = Navigation(load_course(course_files()), chosen_route()).milestones
         later = [step for step in steps if step.number > milestone.number]
         following = later[0] if later else MILESTONES[milestone.number]
-        outlook = f"Next, after chapter {following.chapter}: {following.number}, {following.title}."
+        outlook = f"Next is milestone {following.number}, after chapter {following.chapter}."
     result = f"does not apply: {findings.exemption}" if findings.exemption else "is done"
     return Card("met", f"Milestone {milestone.number} {result}.", rows, remarks=[Remark(outlook)])
 
@@ -300,13 +331,17 @@ def _wrapped(text: str) -> str:
 
 def catch_up(call: Call) -> None:
     """Run `project catch-up`."""
-    milestone, directory = milestone_of(call), _directory(call)
-    if (directory / FILE).exists() and not read_application(directory).requirements:
+    milestone, directory = milestone_of(call), _begun_directory(call)
+    if (directory / FILE).exists():
+        read_application(directory)  # a poll with a mistake there is not another application
+    if not folder.is_for_poll(directory):
         raise Conflict(
             f"cannot catch up: the solutions are the poll's, and {directory} is not",
             hint=f"read them with: {program(call)} project solution {max(milestone.number - 1, 1)}",
         )
-    written, kept = files.catch_up(directory, milestone.number - 1, milestones_done())
+    written, kept = files.catch_up(
+        directory, milestone.number - 1, projects.milestones_done(directory)
+    )
     say(call, f"Your project is in {directory}", f"Wrote {', '.join(written) or 'nothing'}.")
     for name in kept:
         say(call, f"Kept your version of {name}. Compare it with {name}.reference.")
@@ -317,7 +352,7 @@ def hint(call: Call) -> None:
     """Run `project hint`."""
     milestone = milestone_of(call)
     chapter = chapter_title(milestone.chapter) or milestone.chapter
-    application = read_application(_directory(call))
+    application = read_application(_begun_directory(call))
     names = ", ".join(f"`{name}`" for name in files.files_of(milestone.number))
     edits = f"One solution writes or changes only {names}. " if application.requirements else ""
     goals = milestone.goals_of(application)
@@ -331,7 +366,9 @@ def hint(call: Call) -> None:
 
 def solution(call: Call) -> None:
     """Run `project solution`."""
-    for name, data in files.files_of(milestone_of(call).number).items():
+    solution_files = files.files_of(milestone_of(call).number)
+    call.surface.out("# This is the solution for the course's poll.\n")
+    for name, data in solution_files.items():
         call.surface.out(f"# ---- {name}\n{data.decode()}\n")
 
 

@@ -1,51 +1,26 @@
-"""The project's directory, and the starter and reference files that are copied into it."""
+"""The starter and reference files that are copied into a project."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
-from contextlib import suppress
 from pathlib import Path
 
 from labkit.base.errors import Conflict, LabkitError, SystemFailure
 from labkit.base.files.written_files import WrittenFiles, content_hash
 from labkit.commands.manifest_files import read_yaml
-from labkit.lessons.progress.store import chosen_project
-from labkit.load.application import FILE, described_directory
+from labkit.lessons.progress import projects
 from labkit.practice.project.upgrade import earlier_versions
-from labkit.records.course.course_copy import MARK
 from labkit.records.course.course_directory import builtin_course
 
 WORKFLOW = ".github/workflows/release.yml"
 
 
-def default_directory(cwd: Path) -> Path:
-    """Return the project around `cwd`, else the repository last started, else the course's."""
-    if described := described_directory(cwd):
-        return described
-    for directory in (cwd, *cwd.parents):
-        has_application = (directory / "app.py").is_file() or (directory / "Dockerfile").is_file()
-        if directory.name == "project" and has_application:
-            return directory
-    if (chosen := chosen_project()) and (chosen / FILE).is_file():
-        return chosen
-    for directory in (cwd, *cwd.parents, Path.home() / "labkit-course"):
-        if (directory / MARK).is_file():
-            return directory / "project"
-    return cwd / "project"
-
-
-def is_in_course(directory: Path) -> bool:
-    """Return whether a directory is in a copy of the course, where lessons write Dockerfiles."""
-    return any((parent / MARK).is_file() for parent in (directory, *directory.parents))
-
-
-def is_poll(directory: Path) -> bool:
-    """Return whether a directory was started as the poll, whatever has become of it."""
-    for name, sign in (("README.md", b"# Poll"), ("app.py", b'"/votes"')):
-        with suppress(OSError):
-            if sign in (directory / name).read_bytes():
-                return not (directory / FILE).exists()
-    return False
+def begin_poll() -> None:
+    """Create the poll, and make it the current project, if there has never been one."""
+    directory = projects.current_project()
+    if projects.is_new(directory):
+        catch_up(directory, 0)
+        projects.choose_project(directory)
 
 
 def add_file(directory: Path, name: str, data: bytes) -> None:

@@ -1,4 +1,4 @@
-"""The milestones and their requirements. notebooks/project.md states them for the learner."""
+"""The milestones and their requirements. The templates in pages/ state them for the learner."""
 
 from __future__ import annotations
 

@@ -12,7 +12,7 @@ import pytest
 
 from labkit.lessons.copy.generated_page import write_page
 from labkit.lessons.copy.learner_copy import copy_course
-from labkit.lessons.progress.store import milestones_done, record_milestone
+from labkit.lessons.progress.projects import milestones_done, record_milestone
 from labkit.records.course.answers import answers_file, answers_for, record
 from labkit.records.course.course_copy import MARK
 

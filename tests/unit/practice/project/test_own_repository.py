@@ -12,7 +12,8 @@ from labkit.load.application import Build, read_application
 from labkit.practice.project import draft
 from labkit.practice.project.borrowed import borrowed
 from labkit.practice.project.check import check_files
-from labkit.practice.project.files import WORKFLOW, catch_up, default_directory
+from labkit.practice.project.files import WORKFLOW, catch_up
+from labkit.practice.project.folder import project_for
 from labkit.practice.project.milestones import MILESTONES
 from labkit.practice.project.release import ReleaseTrial
 from tests.lab.practice.project.own_projects import Work
@@ -80,9 +81,9 @@ def test_the_server_is_told_from_its_proxy_worker_and_migration(repository: Path
 def test_starting_adds_one_file_and_names_what_it_lacks(repository: Path, capsys) -> None:
     write(repository, {"Dockerfile": "FROM python\nENV PORT=8000\nVOLUME /srv/data"})
     assert cli.main(["project", "start"]) == 0
-    assert "Fill in `health`, `write`, `read`" in capsys.readouterr().out
+    assert "It lacks `health`. It lacks `write`. It lacks `read`." in capsys.readouterr().out
     assert sorted(path.name for path in repository.iterdir()) == ["Dockerfile", "labkit.toml"]
-    assert default_directory(repository.parent) == repository
+    assert project_for(repository.parent) == repository
     text = (repository / "labkit.toml").read_text()
     assert cli.main(["project", "start"]) != 0
     assert cli.main(["project", "catch-up", "5"]) != 0

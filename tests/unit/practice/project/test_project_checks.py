@@ -12,7 +12,7 @@ from labkit import cli
 from labkit.base.errors import InvalidParameter
 from labkit.client.selection import Selection
 from labkit.lessons.checks.state.errors import CannotJudge
-from labkit.lessons.progress.store import milestones_done
+from labkit.lessons.progress.projects import milestones_done, milestones_exempt
 from labkit.practice.project.builds import base_images, build_steps, download_failure
 from labkit.practice.project.check import check_files, check_project
 from labkit.practice.project.files import catch_up
@@ -146,7 +146,7 @@ def test_a_milestone_that_does_not_apply_says_so(project, capsys, number, lines,
     output = " ".join(capsys.readouterr().out.split())
     assert "does not apply" in output
     assert reason in output
-    assert milestones_done() == {number}
+    assert (milestones_done(project), milestones_exempt(project)) == (set(), {number})
 
 
 def test_a_wrong_description_is_unmet_with_an_example(project: Path) -> None:
@@ -169,7 +169,7 @@ def test_a_machine_without_a_disposable_lab_blames_nobody(
     monkeypatch.setenv("LABKIT_LINUX", str(project / "missing"))
     assert cli.main(["project", "check", "1", "--dir", str(project)]) == 3
     assert "labkit doctor" in " ".join(capsys.readouterr().out.split())
-    assert not milestones_done()
+    assert not milestones_done(project)
 
 
 def test_an_overloaded_machine_is_not_held_against_the_application():

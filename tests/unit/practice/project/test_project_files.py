@@ -15,9 +15,10 @@ from labkit import cli
 from labkit.base.files.trees import is_executable
 from labkit.base.files.written_files import content_hash
 from labkit.lessons.copy.learner_copy import copy_course
-from labkit.lessons.progress.store import record_milestone
+from labkit.lessons.progress.projects import record_milestone
 from labkit.practice.project.copying import copy_project
-from labkit.practice.project.files import catch_up, default_directory, files_after, files_of
+from labkit.practice.project.files import catch_up, files_after, files_of
+from labkit.practice.project.folder import project_for
 from labkit.practice.project.milestones import MILESTONES
 from labkit.records.course.course_copy import MARK
 from labkit.records.course.course_directory import builtin_course, course_files
@@ -74,7 +75,7 @@ def test_an_update_of_the_course_leaves_the_project_alone(tmp_path: Path) -> Non
     copy = tmp_path / "course"
     copy_course(copy)
     assert not (copy / "notebooks" / "project").exists()  # the solutions stay with labkit
-    project = default_directory(copy / "notebooks")
+    project = project_for(copy / "notebooks")
     catch_up(project, 3)
     (project / "app.py").write_text("mine")
     (project / "README.md").unlink()
@@ -103,16 +104,14 @@ def test_the_finished_project_names_nothing_of_the_lab() -> None:
         assert not re.search(rb"(?i)labkit|%lab|198\.19\.|kube-\d", data), name
 
 
-def test_each_milestone_has_a_text_a_solution_a_goal_and_a_link_in_its_chapter() -> None:
+def test_each_milestone_has_a_solution_a_goal_and_a_link_in_its_chapter() -> None:
     notebooks = course_files() / "notebooks"
-    guide = (notebooks / "project.md").read_text("utf-8")
     for number, milestone in enumerate(MILESTONES, 1):
-        assert f"## {number}. {milestone.title}\n\n*After [chapter {milestone.chapter}]" in guide
-        assert "Press **Check**." in guide.split(f"## {number}. ")[1].split("\n## ")[0]
         assert files_of(number)
         assert milestone.goals
         [chapter] = notebooks.glob(f"{milestone.chapter}-*.ipynb")
-        assert f"milestone {number}](project.md" in chapter.read_text("utf-8")
+        link = rf"milestone {number}\]\((project|milestone-{number:02})\.md"
+        assert re.search(link, chapter.read_text("utf-8"))
 
 
 @pytest.mark.parametrize("word", ["0", "15", "05", "first"])
