@@ -43,6 +43,7 @@ ALLOWED = {
         downloads.download_packages help_policy.pause_advice help_policy.resume_advice
         journal._write lesson_transcript.begin
         history.open_exercise loads.stop node_contexts.select_node record._append record.forget
+        results.store_result
         reset.reset_labs sandbox._prepare last_publication.save
         self_check._fill_store shell.wrappers_without shutdown._chmod_and_retry
         shutdown._remove_directory shutdown.remove_files shutdown.take_down spawn._spawn
@@ -105,7 +106,7 @@ ALLOWED = {
     """,
     "the user asked for this file": """
         capture._open_output locked_images.renew_lock output_file.output_file
-        output_file.write_output
+        output_file.write_output project_handlers._respond_with_file
     """,
 }
 

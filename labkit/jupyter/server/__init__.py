@@ -43,6 +43,7 @@ def _load_jupyter_server_extension(serverapp: Any) -> None:
     from labkit.jupyter.server.handlers import add_handlers
     from labkit.jupyter.server.hub import is_course_hub, prepare_hub_user
     from labkit.jupyter.server.private_kernels import make_kernels_private
+    from labkit.jupyter.server.project_handlers import add_project_handlers
     from labkit.jupyter.server.redirect_file import move_redirect_file
     from labkit.jupyter.server.secret_path import hide_secret_path
     from labkit.jupyter.server.terminal_clients import serves_course
@@ -58,6 +59,7 @@ def _load_jupyter_server_extension(serverapp: Any) -> None:
         add_page_proxy(serverapp)
     add_disk_handler(serverapp)
     add_editing_handlers(serverapp)
+    add_project_handlers(serverapp)
     if serves_course(serverapp):
         move_redirect_file(serverapp)
     if serves_course(serverapp) or is_course_hub():

@@ -47,12 +47,15 @@ def find_course(root: Path, path: Path) -> Path | None:
     return None
 
 
-class _CourseHandler(APIHandler):
+class CourseHandler(APIHandler):
+    """A handler that works on the course around `?path=`."""
+
     auth_resource = "contents"
     _track_activity = False  # an open panel must not keep a hub from stopping an idle server
 
     @property
     def root(self) -> Path:
+        """The directory that the server shows."""
         return Path(self.settings["server_root_dir"]).expanduser().resolve()
 
     async def respond(self, work: Callable[[Path, Path], JsonDict]) -> None:
@@ -84,7 +87,7 @@ class _CourseHandler(APIHandler):
         return value
 
 
-class _OutlineHandler(_CourseHandler):
+class _OutlineHandler(CourseHandler):
     @web.authenticated
     @authorized
     async def get(self) -> None:
@@ -97,7 +100,7 @@ class _OutlineHandler(_CourseHandler):
         await self.respond(work)
 
 
-class _LabHandler(_CourseHandler):
+class _LabHandler(CourseHandler):
     @web.authenticated
     @authorized
     async def get(self) -> None:
@@ -118,7 +121,7 @@ class _LabHandler(_CourseHandler):
         await self.respond(work)
 
 
-class _PlaceHandler(_CourseHandler):
+class _PlaceHandler(CourseHandler):
     @web.authenticated
     @authorized
     async def put(self) -> None:
@@ -133,7 +136,7 @@ class _PlaceHandler(_CourseHandler):
         await self.respond(work)
 
 
-class _ClosedHandler(_CourseHandler):
+class _ClosedHandler(CourseHandler):
     auth_resource = "sessions"
 
     @web.authenticated
@@ -157,7 +160,7 @@ class _ClosedHandler(_CourseHandler):
         await self.respond(work)
 
 
-class _RouteHandler(_CourseHandler):
+class _RouteHandler(CourseHandler):
     @web.authenticated
     @authorized
     async def put(self) -> None:
@@ -172,7 +175,7 @@ class _RouteHandler(_CourseHandler):
         await self.respond(work)
 
 
-class _PreviewHandler(_CourseHandler):
+class _PreviewHandler(CourseHandler):
     auth_resource = "kernels"  # it runs the course's code
     _lock = threading.Lock()
 

@@ -4,23 +4,21 @@ from __future__ import annotations
 
 import time
 from contextlib import suppress
-from dataclasses import asdict
 from pathlib import Path
 
 from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.jupyter.server.exam_outline import exam_outline
-from labkit.lessons.copy.start_page import ContentsLine, entries, upcoming_milestone
+from labkit.jupyter.server.project_state import describe_project, project_revision
+from labkit.lessons.copy.start_page import ContentsLine, entries
 from labkit.lessons.outline.index import exercise_title, lesson_of
 from labkit.lessons.outline.navigation import LAST_PAGE, Navigation
-from labkit.lessons.outline.project import milestone_steps
 from labkit.lessons.progress.review import DRILL_KEY, ReviewCard, cards, topic_results
 from labkit.lessons.progress.store import (
     TOPICS,
     chosen_route,
     is_bookmark_file,
     latest_mark,
-    milestones_done,
     part_progress,
     progress_snapshot,
     steps_done,
@@ -66,7 +64,7 @@ def revision(folder: Path) -> str:
         if not is_bookmark_file(path):
             with suppress(OSError):
                 stamps.append(path.stat().st_mtime_ns)
-    return str(sum(stamps))
+    return f"{sum(stamps)}-{project_revision()}"
 
 
 def outline(folder: Path) -> JsonDict:
@@ -96,7 +94,7 @@ def outline(folder: Path) -> JsonDict:
             for title, path in _PAGES.items()
             if (folder / path).is_file()
         ],
-        "project": _project(navigation, contents) if (folder / PROJECT).is_file() else None,
+        "project": describe_project(navigation, contents) if (folder / PROJECT).is_file() else None,
         "practice": _practice(course),
         "exam": exam_outline(),
     }
@@ -186,32 +184,6 @@ def _other_notebooks(folder: Path, path: str) -> list[str]:
     return sorted(
         other.relative_to(folder).as_posix() for other in filter(is_exercise_notebook, notebooks)
     )
-
-
-def _project(navigation: Navigation, contents: list[ContentsLine]) -> JsonDict:
-    """Describe the project. Its `steps` are the milestones on the learner's route."""
-    done, upcoming = milestones_done(), upcoming_milestone(navigation, contents)
-    on_route = {step.number for step in navigation.milestones}
-    every_step = milestone_steps(load_course(builtin_course()))
-    milestones = [item for item in every_step if not on_route or item.number in on_route | done]
-    numbers = [milestone.number for milestone in milestones]
-    ahead = [number for number in numbers if number > max(done, default=0)]
-    return {
-        "kind": "project",
-        "title": "Your project",
-        "path": PROJECT,
-        "done": len(done.intersection(numbers)),
-        "total": len(numbers),
-        "milestones": [
-            {"number": item.number, "title": item.title, "is_done": item.number in done}
-            for item in milestones
-        ],
-        "steps": [
-            {**asdict(step), "is_done": step.number in done, "is_next": step == upcoming}
-            for step in navigation.milestones
-        ],
-        "next": upcoming.number if upcoming else min(ahead, default=numbers[-1]),
-    }
 
 
 def _practice(course: Course) -> JsonDict:

@@ -141,6 +141,7 @@ def start_in_lessons(manager: Any, root: Path, scripts: Path, *, only_named: boo
         terminal = str(options.get("name"))
         if terminal.startswith(PROJECT_TERMINAL):
             environment["LABKIT_IN_PROJECT"] = "1"
+            directory = Path(options.get("cwd") or root)  # the last cell may be in another project
         elif terminal.startswith(_TOUR_TERMINAL):
             separate = paths.separate
             environment.update(LABKIT_HOME=str(separate.home), LABKIT_RUN=str(separate.run))
@@ -162,7 +163,9 @@ def terminal_name(lab: str) -> str:
 def _lab_of_terminal(paths: LabPaths, name: object) -> str | None:
     """Return the lab of a terminal's name, to which a further terminal adds `__` and a number."""
     labs = {terminal_name(lab): lab for lab in existing_labs(paths)}
-    labs |= {PROJECT_TERMINAL: OWN, _TOUR_TERMINAL: OWN}
+    labs[_TOUR_TERMINAL] = OWN
+    if str(name).startswith(PROJECT_TERMINAL):
+        return OWN
     return labs.get(re.sub(r"__\d+$", "", str(name)))
 
 

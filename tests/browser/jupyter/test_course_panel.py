@@ -7,7 +7,8 @@ import zipfile
 
 import pytest
 
-from labkit.lessons.progress.store import record_last_part, record_milestone, record_part
+from labkit.lessons.progress.projects import record_milestone
+from labkit.lessons.progress.store import record_last_part, record_part
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.records.course.answers_directory import answers_of_copy
 from tests.browser.conftest import TOKEN, running_lab
@@ -283,7 +284,7 @@ def test_a_milestone_is_the_step_between_two_chapters(course, browser):
         student.picture("milestone-is-next")
         lead.click()
         student.see("Terminal (project)")
-        expect(student.page.get_by_role("heading", name="2. A good Dockerfile")).to_be_in_viewport()
+        expect(student.page.get_by_role("heading", name="2: A good Dockerfile")).to_be_in_viewport()
         with answers_of_copy(course.folder):
             record_milestone(2)
         student.click("Next 07 · ")

@@ -112,7 +112,11 @@ test("each kind of lesson has its buttons", () => {
   assert.deepEqual(labels(undefined), []);
   assert.deepEqual(labels({ kind: "exercise" }), ["Check", "Hint", "Terminal", "Editor", "Start again", "Hand in"]);
   assert.deepEqual(labels({ kind: "chapter" }), ["Check", "Hint", "Terminal", "Editor", "Start again"]);
-  assert.deepEqual(labels({ kind: "project" }), ["Check", "Hint", "Terminal", "Editor"]);
+  const first = ["Check", "Hint", "Terminal", "Editor", "Solution"];
+  assert.deepEqual(labels({ kind: "project", number: 1, is_poll: true }), first);
+  assert.deepEqual(labels({ kind: "project", number: 2, is_poll: true }), [...first, "Catch up"]);
+  assert.deepEqual(labels({ kind: "project", number: 2, has_report: true }), [...first, "Check all", "Report"]);
+  assert.deepEqual(labels({ kind: "project", is_poll: true }), ["Terminal", "Editor", "Check all"]);
   assert.deepEqual(labels({ kind: "drill", has_drill: false }), ["Terminal", "Editor"]);
 });
 

@@ -24,12 +24,12 @@ import {
   landOnPart,
   levelInSight,
   MARKS_ARRIVED,
-  milestoneHeadings,
-  milestoneInSight,
   partAt,
   stageInSight,
   stageOf,
 } from "./place.js";
+import { ProjectPages } from "./project.js";
+import { projectFolder } from "./project_drive.js";
 import { ResultPane } from "./result.js";
 import { ResultInSight } from "./result_in_sight.js";
 import { LOAD, panelRequest, SpareKernels } from "./spare_kernel.js";
@@ -108,6 +108,10 @@ export class Actions {
     this.workspace = workspace;
     this.rendermime = rendermime;
     this.spareKernels = new SpareKernels(app.serviceManager.sessions);
+    this.projectPages = new ProjectPages(this, {
+      resultOf: (page) => this.#resultOf(page),
+      confirm: (label, body) => this.#confirm(label, body),
+    });
   }
 
   // Returns what is known about a lesson's loaded notebook. The first call restores the learner's place.
@@ -284,12 +288,12 @@ export class Actions {
     await this.workspace.follow();
   }
 
-  async project(number = 0) {
-    const { project } = this.course.outline;
-    if (!project) return;
-    const page = await this.open(project);
-    await Promise.all([this.#terminalBeside(), page.content.ready]);
-    if (number || project.done) milestoneHeadings(page)[(number || project.next || 1) - 1]?.scrollIntoView();
+  // Opens a page of the project: by default that of the next milestone.
+  /** @param {Lesson} [page] */
+  async project(page = this.course.outline.project?.milestones[this.course.outline.project.next - 1]) {
+    if (!page) return;
+    await this.open(page);
+    await this.#terminalBeside();
   }
 
   // Returns a lesson's path in the preview, which the server writes if the lesson is not there yet.
@@ -438,14 +442,6 @@ export class Actions {
     return result;
   }
 
-  async #milestone() {
-    return milestoneInSight(await this.#notebook()) || this.course.requireLesson().next;
-  }
-
-  get #isProject() {
-    return this.course.requireLesson().kind === "project";
-  }
-
   // Adds the stage or the level on screen to a command.
   #forPlace(command, panel) {
     if (this.course.requireLesson().kind !== "exercise") return command;
@@ -459,12 +455,7 @@ export class Actions {
     const origin = this.app.shell.currentWidget;
     await this.workspace.saveFiles();
     if (this.course.lesson?.kind === "exam") return this.#reviewTask("Check", "check");
-    if (this.#isProject)
-      return this.show("Check", `%lab project check ${await this.#milestone()}`, {
-        origin,
-        needsLesson: true,
-        showsEnd: true,
-      });
+    if (this.projectPages.isOpen) return this.projectPages.check(origin);
     const panel = await this.#notebook();
     const note = this.adopt(panel).edited.has(panel.content.activeCell) ? NOT_RUN : "";
     const result = await this.show("Check", this.#forPlace("%check", panel), { note, origin, needsLesson: true });
@@ -492,17 +483,21 @@ export class Actions {
 
   async hint() {
     const origin = this.app.shell.currentWidget;
-    if (this.#isProject) return this.show("Hint", `%lab project hint ${await this.#milestone()}`, { origin });
+    if (this.projectPages.isOpen) return this.projectPages.hint(origin);
     await this.workspace.saveFiles();
     return this.show("Hint", this.#forPlace("%hint", await this.#notebook()), { origin, showsEnd: true });
   }
 
-  async catchUp() {
-    const number = await this.#milestone();
-    const effect = `This adds the solutions of the milestones before ${number}, and keeps the files that you edited.`;
-    if (!(await this.#confirm("Catch up", effect))) return;
-    await this.workspace.saveFiles();
-    await this.show("Catch up", `%lab project catch-up ${number}`);
+  catchUp() {
+    return this.projectPages.catchUp();
+  }
+
+  checkAll() {
+    return this.projectPages.checkAll();
+  }
+
+  report() {
+    return this.projectPages.report();
   }
 
   async #confirm(label, body) {
@@ -656,7 +651,7 @@ export class Actions {
 
   async solution() {
     if (this.course.lesson?.kind === "exam") return this.#reviewTask("Solution", "solution");
-    if (this.#isProject) await this.show("Solution", `%lab project solution ${await this.#milestone()}`);
+    if (this.projectPages.isOpen) await this.projectPages.solution();
     else if (await this.#confirm("Show the solution", "This ends the drill."))
       await this.show("Solution", "%lab drill solution", { isLarge: true, needsLesson: true });
   }
@@ -689,6 +684,7 @@ export class Actions {
   // Returns the lesson's lab. A chapter's first cell runs if it has not, because it creates the chapter's directory.
   async #begunLab(panel) {
     await this.workspace.follow();
+    if (this.projectPages.isOpen) await this.projectPages.begin();
     const lab = await this.#lab(panel);
     if (lab.state === "unknown") throw new Error(`Cannot read the lab: ${lab.message}`);
     if (lab.name && lab.has_begun) return lab;
@@ -704,16 +700,19 @@ export class Actions {
     const panel = await this.#notebook();
     const written = file === undefined ? fileInSight(panel) : null;
     const { directory, files } = await this.#begunLab(panel);
+    const project = this.projectPages.isOpen ? this.course.outline.project : null;
+    if (project?.is_gone) throw new Error(`Your project is no longer in ${project.folder}.`);
+    const folder = project ? projectFolder(this.course.outline) : this.course.outline.root + directory;
     let name = file ?? written?.name;
     if (!name) {
-      const label = `The name of a new or an existing file in ${directory || "the course"}`;
+      const label = `The name of a new or an existing file in ${project?.folder ?? (directory || "the course")}`;
       const options = { title: "Open a file", label, items: ["", ...Object.keys(files)], editable: true };
       name = (await this.jupyter.InputDialog.getItem({ ...options, okLabel: "Open" })).value?.trim();
     }
     if (!name) return;
-    if (/^\/|(^|\/)\.[^/]/.test(name))
+    if ((project ? /^\/|(^|\/)\.\.(\/|$)/ : /^\/|(^|\/)\.[^/]/).test(name))
       throw new Error(`JupyterLab cannot open ${name}: it is hidden, or outside the lesson. Use the terminal for it.`);
-    await this.workspace.editor(this.course.outline.root + directory + name.replace(/^\.\//, ""), written?.content);
+    await this.workspace.editor(folder + name.replace(/^\.\//, ""), written?.content);
   }
 
   // In a narrow window, the terminal would cover a text that the learner has not read yet.

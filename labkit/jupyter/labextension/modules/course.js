@@ -2,6 +2,8 @@
 
 /** @import { Lab, Lesson, Outline } from "./types.js" */
 
+import { projectFolder } from "./project_drive.js";
+
 const POLL_MS_MIN = 1000;
 const POLL_MS_MAX = 6000;
 const PROTOCOL = 3; // as in course_outline.py
@@ -65,7 +67,7 @@ export class Course {
 
   // Returns the project's milestones that are steps of the learner's route.
   get milestones() {
-    return this.outline.project?.steps ?? [];
+    return this.outline.project?.milestones.filter(({ is_on_route }) => is_on_route) ?? [];
   }
 
   /** @returns {Lesson | undefined} */
@@ -76,6 +78,7 @@ export class Course {
     const chapters = this.chapters.flatMap((chapter) => [chapter, chapter.exercise]);
     const lessons = [project, practice, exam, PLAYGROUND, TOUR, ...exercises, ...chapters];
     const name = path?.startsWith(root) && path.slice(root.length);
+    lessons.push(...(project?.milestones ?? []));
     const match = lessons.find((lesson) => lesson && [lesson.path, ...(lesson.other_paths ?? [])].includes(name));
     if (!match) return undefined;
     return match.path === name ? match : { ...match, path: name, listed: match };
@@ -83,6 +86,11 @@ export class Course {
 
   get lesson() {
     return this.lessonAt(this.path);
+  }
+
+  // Returns what the open lesson's files and terminals are kept under. All pages of a project share theirs.
+  get workspaceKey() {
+    return this.lesson?.kind === "project" ? projectFolder(this.outline) : this.path;
   }
 
   // Returns the lesson that an action needs. A tab may have been closed or renamed since its button was drawn.

@@ -7,6 +7,7 @@ import { loadStyles } from "./elements.js";
 import { msUntilNextMinute } from "./exam.js";
 import { drawLessonBar } from "./lesson_bar.js";
 import { BUTTONS, isAvailable, PanelView } from "./panel_view.js";
+import { addProjectDrive } from "./project_drive.js";
 import { connect } from "./requests.js";
 import { Workspace } from "./workspace.js";
 
@@ -52,6 +53,7 @@ class CoursePanel {
 
   #draw() {
     if (!this.view) this.#install();
+    this.actions.projectPages.follow();
     this.view?.draw();
     this.#drawBar();
     this.workspace.reloadFiles().catch(console.warn);
@@ -212,6 +214,7 @@ export async function makePlugin(loadShared) {
     optional: [jupyter.ILabShell, jupyter.ICommandPalette, jupyter.IStateDB],
     activate(app, tracker, rendermime, shell, palette, database) {
       if (!shell) return; // Jupyter Notebook has no sidebar
+      addProjectDrive(app.serviceManager.contents, jupyter);
       const panel = new CoursePanel(app, jupyter, { palette, request, rendermime, database });
       const { course, actions, workspace } = panel;
       const started = Promise.all([panel.find(""), app.restored.then(() => workspace.load())]);

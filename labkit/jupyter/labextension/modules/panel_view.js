@@ -2,12 +2,13 @@
 
 /** @import { Actions } from "./actions.js" */
 /** @import { Course } from "./course.js" */
-/** @import { Chapter, Lesson, MilestoneStep, Part, Section, Workload } from "./types.js" */
+/** @import { Chapter, Lesson, Milestone, Part, Section, Workload } from "./types.js" */
 
 import { INCIDENT_AGAIN, incidentAgainCommand } from "./actions.js";
 import { TOUR } from "./course.js";
 import { element, redraw, text } from "./elements.js";
 import { examStatus, isExamRunning, taskButtons } from "./exam.js";
+import { fitsProjectPage, PROJECT_BUTTONS } from "./project.js";
 
 const JUDGED = ["chapter", "exercise", "drill"];
 /** @type {{ action: keyof Actions, label: string, about: string, key?: string, kinds?: string[] }[]} */
@@ -18,6 +19,7 @@ export const BUTTONS = [
   { action: "editor", label: "Editor", about: "Open or create a file beside the lesson", key: "E" },
   { action: "again", label: "Start again", about: "Return to the starting state: %lab again", kinds: JUDGED },
   { action: "handIn", label: "Hand in", about: "Pack and grade an exercise: %handin", kinds: ["exercise"] },
+  ...PROJECT_BUTTONS,
 ];
 const BUILDING_MODULES = "Building the kernel's network modules in the background";
 const LAB_STATES = {
@@ -27,8 +29,9 @@ const LAB_STATES = {
   running: "No containers, services or Pods yet.",
 };
 
-/** @param {{ kinds?: string[] }} button */
-export function isAvailable({ kinds }, lesson) {
+/** @param {{ action: string, kinds?: string[] }} button */
+export function isAvailable({ action, kinds }, lesson) {
+  if (lesson?.kind === "project" && !fitsProjectPage(action, lesson)) return false;
   return Boolean(lesson) && (!kinds || (kinds.includes(lesson.kind) && lesson.has_drill !== false));
 }
 
@@ -42,7 +45,7 @@ const countDone = (parts) => parts.filter((part) => part.is_done).length;
 // An optional part counts once it is done, so that skipping it leaves nothing open.
 const counted = (parts) => parts.filter((part) => part.is_done || !(part.is_optional || part.is_skipped));
 const shareDone = (part) => (part.is_done ? 1 : part.progress);
-const milestoneTitle = ({ number, title }) => `Milestone ${number} · ${title}`;
+const milestoneTitle = ({ number, subject }) => `Milestone ${number} · ${subject}`;
 const hasDeadline = ({ due, chapters, exercises }) =>
   Boolean(due) && (exercises.length > 0 || chapters.some(({ exercise }) => exercise));
 const dueText = (section) => section?.due && `${section.is_past_due ? "Was due" : "Due"} ${section.due}`;
@@ -137,7 +140,8 @@ function button(selector, label, click, attributes = {}) {
 /** @param {Lesson} lesson */
 export function lessonButtons(lesson, act) {
   const entries = BUTTONS.filter(({ kinds }) => kinds?.includes(lesson.kind) ?? true);
-  return entries.map((entry) => {
+  const fitting = entries.filter(({ action }) => lesson.kind !== "project" || fitsProjectPage(action, lesson));
+  return fitting.map((entry) => {
     const title = entry.key ? `${entry.about} (Alt+Shift+${entry.key})` : entry.about;
     const selector = entry.action === "check" ? "lkp-button.lkp-primary" : "lkp-button";
     return button(selector, entry.label, act(entry.action), { title, disabled: !isAvailable(entry, lesson) });
@@ -281,16 +285,10 @@ export class PanelView {
     return element(selector, attributes, text("strong", verb), " ", text("span", title));
   }
 
-  /** @param {MilestoneStep} step */
-  #openMilestone({ number }) {
-    // The page explains the setup above the first milestone.
-    return this.act("project", number === 1 && !this.course.outline.project?.done ? 0 : number);
-  }
-
   #upcoming(verb) {
     const step = this.course.milestones.find(({ is_next }) => is_next);
     if (!step) return this.#upcomingChapter(verb);
-    return this.#leadButton(verb, milestoneTitle(step), { click: this.#openMilestone(step), "data-key": verb });
+    return this.#leadButton(verb, milestoneTitle(step), { click: this.act("project", step), "data-key": verb });
   }
 
   #upcomingChapter(verb) {
@@ -329,10 +327,6 @@ export class PanelView {
     const { outline } = this.course;
     const buttons = lessonButtons(lesson, this.act);
     if (lesson.kind !== "exercise") buttons.push(...stateButtons(lesson, null, undefined, this.act));
-    if (lesson.kind === "project") {
-      buttons.push(button("lkp-button", "Solution", this.act("solution"), { title: "%lab project solution" }));
-      buttons.push(button("lkp-button", "Catch up", this.act("catchUp"), { title: "%lab project catch-up" }));
-    }
     const mark = markOf(lesson, outline);
     const finish = (!mark || mark.score >= mark.max) && text("p.lkp-finished", `✓ You finished this ${lesson.kind}.`);
     const notice = correctionNotice(lesson, outline);
@@ -369,7 +363,8 @@ export class PanelView {
   /** @param {Lesson} lesson */
   #facts(lesson) {
     const { kind, check, handin } = lesson;
-    if (kind === "project") return ["Check judges the milestone on your screen."];
+    const { project } = this.course.outline;
+    if (kind === "project") return [`${project?.is_gone ? "It is no longer in" : "In"} ${project?.folder}`];
     if (kind !== "exercise") return [];
     const listed = lesson.listed ?? lesson;
     const section = this.course.outline.sections.find(
@@ -436,9 +431,11 @@ export class PanelView {
     const start = button("lkp-button", "New drill", () => this.act("newDrill", topic.value)(), {
       title: "Break an application for you to repair: %lab drill",
     });
-    const milestones = (this.course.lesson?.milestones ?? []).map(({ number, title, is_done }) =>
-      row(`milestone ${number}`, this.act("project", number), ring(Number(is_done)), `${number}. ${title}`),
-    );
+    const listed = this.course.lesson?.kind === "project" ? (project?.milestones ?? []) : [];
+    const milestones = listed
+      .filter(({ is_listed }) => is_listed)
+      .map((step) => this.#milestone(step, `${step.number}. ${step.subject}`, ""));
+    if (listed.length) milestones.push(row("overview", this.act("project", project), null, "Overview"));
     const due = (count) => (count ? text("span.lkp-badge", `${count} due`) : "nothing due");
     return [
       text("div.lkp-choice", topic, start),
@@ -525,15 +522,15 @@ export class PanelView {
       exercise && (isOpen || isDue) && text("div.lkp-parts", this.#exercise(exercise, "Exercise")),
       text(
         "div.lkp-parts",
-        milestones.map((step) => this.#milestone(step)),
+        milestones.map((step) => this.#milestone(step, milestoneTitle(step), `${step.minutes} min`)),
       ),
     );
   }
 
-  /** @param {MilestoneStep} step */
-  #milestone(step) {
+  /** @param {Milestone} step */
+  #milestone(step, title, remark) {
     const icon = ring(Number(step.is_done));
-    return row(`step ${step.number}`, this.#openMilestone(step), icon, milestoneTitle(step), `${step.minutes} min`);
+    return row(title, this.act("project", step), icon, title, step.is_exempt ? "does not apply" : remark);
   }
 
   /** @param {Lesson} exercise */

@@ -238,16 +238,6 @@ function holdSightOnResize(panel) {
   panel.disposed.connect(() => observer.disconnect());
 }
 
-export const milestoneHeadings = (page) =>
-  [...page.content.node.querySelectorAll("h2")].filter(({ textContent }) => /^\d+\. /.test(textContent));
-
-// Returns the number of the project's milestone that fills most of the page, or 0 above the first.
-export function milestoneInSight(page) {
-  const frame = page.content.node.getBoundingClientRect();
-  const middle = frame.top + frame.height / 2;
-  return milestoneHeadings(page).filter((heading) => heading.getBoundingClientRect().top < middle).length;
-}
-
 // Selects a cell, and keeps it in sight until the learner moves on. One scroll would not do, because JupyterLab
 // draws cells when it has time, and pictures arrive later still. Each changes the heights above.
 export async function landOn(panel, index, align = "start", cursor = index) {

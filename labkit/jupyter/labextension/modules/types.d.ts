@@ -16,7 +16,7 @@ export interface Outline {
   sections: Section[];
   places: Record<string, string>;
   pages: { title: string; path: string }[];
-  project: (Lesson & { done: number; total: number; steps?: MilestoneStep[] }) | null;
+  project: Project | null;
   practice: Lesson & { due_questions: number; due_drills: number; topics: { name: string; result: string }[] };
   exam: Lesson;
 }
@@ -42,9 +42,8 @@ export interface Lesson {
   handin?: Mark | null;
   has_drill?: boolean;
   attempt?: ExamAttempt | null;
-  next?: number;
-  total?: number;
-  milestones?: { number: number; title: string; is_done: boolean }[];
+  is_poll?: boolean; // of the project's pages
+  has_report?: boolean;
   other_paths?: string[]; // of an exercise that was renamed, copied or updated; or the playground, with a drill
   listed?: Lesson; // the outline's entry, if this is one of those
 }
@@ -65,12 +64,29 @@ export interface Part {
   is_skipped: boolean; // by the route
 }
 
-export interface MilestoneStep {
+// The current project, whose `path` is that of the overview. project_state.py sends it.
+export interface Project extends Lesson {
+  folder: string;
+  key: string; // stands for the folder
+  revision: string;
+  is_new: boolean; // the poll has yet to be created
+  is_gone: boolean;
+  reported_ms: number;
+  done: number;
+  total: number;
+  next: number;
+  milestones: Milestone[];
+}
+
+export interface Milestone extends Lesson {
   number: number;
-  title: string;
+  subject: string;
   chapter: string; // the one that it follows
   minutes: number;
   is_done: boolean;
+  is_exempt: boolean;
+  is_on_route: boolean;
+  is_listed: boolean;
   is_next: boolean; // before the part that is next
 }
 
@@ -98,6 +114,7 @@ export interface Lab {
   terminal?: string;
   has_begun?: boolean;
   incidents?: string[]; // the names of those that have been started
+  checked_ms?: number; // when the page's milestone was last checked
   files?: Record<string, number>; // from lesson_files.py
   groups: { title: string; command: string; rows: Workload[]; note: string }[];
 }

@@ -6,6 +6,7 @@
 
 import { hasRoomForSidebar, isNarrow, onColumnsChanged, Sidebar, sharesTabBar, widenForTerminal } from "./layout.js";
 import { landOn } from "./place.js";
+import { isProjectFile, projectFolder } from "./project_drive.js";
 import { waitForSaves } from "./save_queue.js";
 
 const STATE = "labkit:workspaces";
@@ -19,7 +20,9 @@ export const isRunning = ({ content }) => content.widgets?.some(({ model }) => m
 
 export class Workspace {
   #path = ""; // of the lesson that owns the right side
+  #key = ""; // under which the right side is stored
   #members = new Set();
+  #opening = new Map();
   #placed = new WeakSet();
   /** @type {Record<string, { files: string[], terminals: string[] }>} */
   #stored = {};
@@ -37,11 +40,12 @@ export class Workspace {
 
   // Takes over the tabs that JupyterLab has restored.
   async load() {
-    const { path = "", lessons = {}, isTabbed = false } = (await this.database?.fetch(STATE)) ?? {};
+    const { path = "", key = path, lessons = {}, isTabbed = false } = (await this.database?.fetch(STATE)) ?? {};
     this.#path = path;
+    this.#key = key;
     this.#stored = lessons;
     this.#isTabbed = isTabbed;
-    const names = Object.values(lessons[path] ?? {}).flat();
+    const names = Object.values(lessons[key] ?? {}).flat();
     for (const widget of this.#widgets) {
       if (!isEditor(widget) && !isTerminal(widget)) continue;
       this.#placed.add(widget);
@@ -147,7 +151,7 @@ export class Workspace {
       if (!this.isOpen) this.#fitSidebar();
     });
     widget.context?.pathChanged.connect(() => this.#store());
-    const lab = isTerminal(widget) && nameOf(widget).match(/^lesson_(.*?)(__\d+)?$/)?.[1];
+    const lab = isTerminal(widget) && nameOf(widget).match(/^lesson_(.*?)(_[0-9a-f]{8})?(__\d+)?$/)?.[1];
     if (!lab) return;
     // JupyterLab sets its own label when the terminal connects.
     const nameTab = () => Object.assign(widget.content.title, { label: `Terminal (${lab.replaceAll("_", "-")})` });
@@ -158,15 +162,15 @@ export class Workspace {
   #store() {
     if (this.#isSwitching) return;
     const names = (test) => [...this.#members].filter(test).map(nameOf);
-    if (this.#path) this.#stored[this.#path] = { files: names(isEditor), terminals: names(isTerminal) };
+    if (this.#path) this.#stored[this.#key] = { files: names(isEditor), terminals: names(isTerminal) };
     this.database
-      ?.save(STATE, { path: this.#path, lessons: this.#stored, isTabbed: this.#isTabbed })
+      ?.save(STATE, { path: this.#path, key: this.#key, lessons: this.#stored, isTabbed: this.#isTabbed })
       .catch(console.warn);
   }
 
   rename(previous, path) {
     if (this.#path !== previous) return;
-    this.#path = path;
+    this.#path = this.#key = path;
     this.#store();
   }
 
@@ -177,17 +181,22 @@ export class Workspace {
   }
 
   async #switch() {
-    const { path } = this.course;
-    if (path === this.#path || (!path && this.textOf(this.#path))) return;
+    const { path, workspaceKey: key } = this.course;
+    if ((path === this.#path && key === this.#key) || (!path && this.textOf(this.#path))) return;
     const isOtherLesson = ({ context }) =>
       path && context?.path !== path && (this.course.lessonAt(context?.path)?.kind ?? "playground") !== "playground";
-    const leaving = new Set([...this.#members, ...this.#widgets.filter(isOtherLesson)]);
+    // When the project changes, a terminal may still show what `labkit project start` has said.
+    const stays = (member) => key === this.#key || (path === this.#path && isTerminal(member));
+    const members = [...this.#members].filter((member) => !stays(member));
+    const leaving = new Set([...members, ...this.#widgets.filter(isOtherLesson)]);
+    const stored = key === this.#key ? undefined : this.#stored[key];
     this.#isSwitching = true;
-    this.#members.clear();
+    for (const member of members) this.#members.delete(member);
     this.#path = path;
+    this.#key = key;
     try {
       for (const widget of leaving) await this.#putAway(widget, this.textOf(path));
-      if (this.#stored[path]) await this.#reopen(this.#stored[path]);
+      if (stored) await this.#reopen(stored);
     } finally {
       this.#isSwitching = false;
       this.#fitSidebar();
@@ -226,7 +235,10 @@ export class Workspace {
 
   async #open(test, name, command, args) {
     const existing = this.#widgets.find((widget) => test(widget) && nameOf(widget) === name);
-    const widget = existing ?? (await this.app.commands.execute(command, args));
+    // A button may be pressed while the same terminal is still opening.
+    const opening = existing ?? this.#opening.get(name) ?? this.app.commands.execute(command, args);
+    this.#opening.set(name, opening);
+    const widget = await Promise.resolve(opening).finally(() => this.#opening.delete(name));
     if (!this.#members.has(widget)) this.#placed.delete(widget);
     this.placeNewTabs();
     this.#fitSidebar();
@@ -248,9 +260,15 @@ export class Workspace {
     return this.#open(isEditor, path, "docmanager:open", { path, factory: "Editor" });
   }
 
+  async existingEditor(path) {
+    if (!(await this.#fileModel(path))) throw new Error(`There is no file ${path.split("/").at(-1)} any more.`);
+    return this.editor(path);
+  }
+
   async #create(path, model) {
     if (await this.#fileModel(path)) return;
-    if (path.includes("/")) await this.#create(path.slice(0, path.lastIndexOf("/")), { type: "directory" });
+    const needsParent = path.includes("/") && !isProjectFile(path); // the project's drive creates it
+    if (needsParent) await this.#create(path.slice(0, path.lastIndexOf("/")), { type: "directory" });
     await this.app.serviceManager.contents.save(path, model);
   }
 
@@ -262,8 +280,10 @@ export class Workspace {
   }
 
   async saveFiles() {
+    const { outline } = this.course;
+    const isOfCourse = (path) => path.startsWith(isProjectFile(path) ? projectFolder(outline) : outline.root);
     for (const { context } of this.#widgets.filter(isEditor))
-      if (context.model.dirty && context.path.startsWith(this.course.outline.root)) await context.save();
+      if (context.model.dirty && isOfCourse(context.path)) await context.save();
   }
 
   // Shows what a cell or the terminal has done to an open file. Otherwise, the next save would ask to overwrite it.

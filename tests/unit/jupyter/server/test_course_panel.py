@@ -7,12 +7,12 @@ from labkit.jupyter.server.course_handlers import find_course
 from labkit.jupyter.server.course_outline import outline, revision
 from labkit.jupyter.server.workloads import _container_row
 from labkit.lessons.copy.start_page import start_page
+from labkit.lessons.progress.projects import record_milestone
 from labkit.lessons.progress.review import ReviewCard, record_result
 from labkit.lessons.progress.store import (
     record_checks,
     record_last_part,
     record_mark,
-    record_milestone,
     record_part,
     record_route,
     record_visit,
@@ -69,7 +69,7 @@ def finish_chapter(copy, number):
 
 
 def next_milestones(copy):
-    return [step["number"] for step in outline(copy)["project"]["steps"] if step["is_next"]]
+    return [step["number"] for step in outline(copy)["project"]["milestones"] if step["is_next"]]
 
 
 @pytest.fixture
@@ -86,7 +86,9 @@ def test_a_finished_chapter_leads_to_its_milestones_and_then_on(short_route):
     finish_chapter(short_route, "16")
     for number in (7, 8):
         assert next_milestones(short_route) == [number]
-        assert f"(notebooks/project.md), milestone {number}: " in start_page(course_files())
+        assert f"(notebooks/milestone-{number:02}.md), milestone {number}: " in start_page(
+            course_files()
+        )
         record_milestone(number)
     assert next_milestones(short_route) == []
     assert "**Continue here:** [17" in start_page(course_files())
