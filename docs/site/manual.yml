@@ -25,6 +25,8 @@
     - docs/writing-exercises.md
     - docs/incidents.md
     - docs/python-api.md
+- Developers:
+    - docs/applications.md
 - Explorers:
     - docs/tutorial.md
     - docs/magics.md
