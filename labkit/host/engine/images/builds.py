@@ -237,7 +237,8 @@ class ContainerRunner:
             await asyncio.to_thread(shutil.rmtree, directory, ignore_errors=True)
 
     def _secret_path(self, request: RunRequest, number: int) -> Path:
-        return self._paths.container_dir(request.id) / "secrets" / str(number)
+        directory = self._paths.to_lab_host(self._paths.container_dir(request.id))
+        return Path(directory, "secrets", str(number))
 
     async def _write_secrets(self, request: RunRequest) -> None:
         """Write a step's secrets to a tmpfs in the host's mount namespace.

@@ -472,14 +472,15 @@ def test_a_build_secret_is_mounted_for_one_step_and_stored_nowhere(
     (tmp_path / "password").write_text("sesame")
     (tmp_path / "Dockerfile").write_text(
         "FROM busybox\n"
-        "RUN --mount=type=secret,id=pw cat /run/secrets/pw\n"
+        "RUN --mount=type=secret,id=pw cat /run/secrets/pw; stat -c ' %a' /run/secrets/pw\n"
+        "RUN --mount=type=secret,id=pw grep -q '/run/secrets/pw tmpfs ro' /proc/mounts\n"
         'RUN --mount=type=secret,id=TOKEN,env=T echo "($T)" && ! ls /run/secrets\n'
         "RUN --mount=type=secret,id=pw,required=true --mount=type=secret,id=no true\n"
     )
     args = ["build", "-t", "told", "--secret", f"id=pw,src={tmp_path}/password"]
     code, out, err = _ours(lab, [*args, "--secret", "id=TOKEN", str(tmp_path)], "")
     assert (code, out) == (0, "")
-    assert "sesame" in err
+    assert "sesame 400" in err
     assert "(from the environment)" in err
     archive = lab.folder / "told.tar"
     lab.ok("save", "-o", str(archive), "told")

@@ -134,14 +134,7 @@ async def test_a_new_cache_mount_starts_from_its_source_directory(site: Site) ->
     assert "\none two\n" in site.text
 
 
-async def test_a_secret_is_mounted_only_for_its_run_step(site: Site) -> None:
-    text = (
-        "FROM busybox\nRUN --mount=type=secret,id=key wc -c < /run/secrets/key; "
-        "stat -c %a /run/secrets/key\nRUN ls /run/secrets 2>&1; true\n"
-    )
-    await site.build(text, secrets={"key": b"12345"}, tags=["secret"])
-    assert "5\n400\n" in site.text
-    assert "ls: /run/secrets: No such file" in site.text
+async def test_a_required_secret_that_is_missing_fails_the_step(site: Site) -> None:
     await site.stream("FROM busybox\nRUN --mount=type=secret,id=no,required=true true\n")
     assert site.lines[-1]["error"] == "secret no: not found"
 
