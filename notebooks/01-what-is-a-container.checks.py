@@ -22,6 +22,7 @@ chapter.retire("0762f8bc 113b0970 4ec93c1d 50636d37 56a82073 5ebdb67b 8071285f a
 chapter.retire("b8039765 b8fc28da")
 chapter.retire("671f72b5")
 chapter.retire("0fd2f37a 1f237bd0 a8321faa d1c301fb")
+chapter.retire("1255a008 393e1b39 4ac121cf 6df06447 f9f7c5db")
 
 
 def listed_processes(world: Attempt) -> list[dict[str, str]]:
@@ -38,7 +39,7 @@ def listed_processes(world: Attempt) -> list[dict[str, str]]:
 # -- Part 01.1 ------------------------------------------------------------------------------------
 
 
-# Gap: naive.run("____")
+# Gap: %box run ____
 step = chapter.step(
     "first command",
     hint="The container had its own hostname and its own list of processes.",
@@ -64,36 +65,16 @@ def shows_the_host(world: Attempt) -> Verdict:
     )
 
 
-# The box changes its root. Which program runs when it calls `ls`?
-step = chapter.step("chroot")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    return "BusyBox's ls" if "BusyBox v" in world.output else None
-
-
 # The box sets the hostname inside its chroot. Where does the hostname change?
 step = chapter.step("hostname in chroot")
 
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    in_box, on_host = (line.split()[-1] for line in world.output.splitlines())
+    in_box, on_host = world.output.split()
     if in_box != "broken":
         return None
     return "on the whole host" if on_host == in_box else "only in the box"
-
-
-# Which processes does the box see inside its chroot?
-step = chapter.step("processes in chroot")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    if "labkit-anchor" in world.output:
-        return "all processes of the host"
-    return "only its own" if "labkit-box" in world.output else None
 
 
 # After these three system calls, what does `ls /` show in the box?
@@ -155,19 +136,7 @@ def uses_chroot(world: Attempt) -> Verdict:
 # -- Part 01.2 ------------------------------------------------------------------------------------
 
 
-# This box sets the hostname too. Where does the hostname change now?
-step = chapter.step("uts namespace")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    in_box, on_host = (line.split()[-1] for line in world.output.splitlines())
-    if in_box != "box":
-        return None
-    return "on the whole host" if on_host == in_box else "only in the box"
-
-
-# After `unshare("pid")`, what does `ps` inside the box list?
+# After `unshare pid`, what does `ps` inside the box list?
 step = chapter.step("pid namespace")
 
 
@@ -193,10 +162,13 @@ def _(world: Attempt) -> str | None:
 # Which network interfaces exist in a new network namespace?
 step = chapter.step(
     "network namespace",
-    hint="Call `box.unshare` with the namespace type in quotes.",
-    mistakes={"network": "The type has a shorter name. See the table at the start of this part."},
-    right=["box.unshare('net')"],
-    failing=['box.unshare("network")'],
+    hint="Write `%box unshare` and the type of the namespace.",
+    mistakes={
+        "network": "The type has a shorter name. See the table at the start of this part.",
+        "%host": "That starts another process. The box must make this call itself, with `%box`.",
+    },
+    right=['box.unshare("net")'],
+    failing=["%box unshare network"],
 )
 
 
@@ -211,14 +183,17 @@ def _(world: Attempt) -> None:
     box.pivot_root(tree)
 
 
-@step.check(title="the box has its own network namespace", wrong=['box.unshare("ipc")'])
+@step.check(
+    title="the box has its own network namespace",
+    wrong=["%box unshare ipc", "%host unshare --net true"],
+)
 def has_network_namespace(world: Attempt) -> Verdict:
     own = [kind for kind, is_own in world.variables["box"].isolated().items() if is_own]
     return expect(
         "net" in own,
         expected="a network namespace",
         found=f"the namespaces {', '.join(own)}",
-        hint="Find the network stack in the table at the start of this part.",
+        hint="Find the type for the network in the table at the start of this part.",
     )
 
 
@@ -299,7 +274,7 @@ step = chapter.step("memory limit")
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    if re.search(r"exit code: 137\nOOM kills: [1-9]", world.output):
+    if re.search(r"oom_kills: [1-9]", world.output):
         return "the kernel kills it"
     return None
 

@@ -130,7 +130,7 @@ async def run_primitive(lab: Lab, box: Box, op: str, args: JsonDict) -> JsonDict
     args = _validate_args(op, dict(args))
     async with box.lock:
         if box not in lab.boxes.living():
-            raise NotFound(f"No such box: {box.name}", hint="create a new one with box = Box()")
+            raise NotFound(f"No such box: {box.name}", hint="create a new one with %box new NAME")
         handler = _DAEMON_HANDLERS.get(op)
         if handler is not None:
             try:

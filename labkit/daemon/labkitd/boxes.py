@@ -122,7 +122,7 @@ class BoxRegistry:
         if len(matches) != 1 or not reference:
             raise NotFound(
                 f"No such box: {reference[:80]}",
-                hint="a box ends when its lab stops; create one with box = Box()",
+                hint="a box ends when its lab stops; create one with %box new NAME",
             )
         return matches[0]
 

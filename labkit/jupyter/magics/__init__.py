@@ -237,6 +237,10 @@ def _dispatch(
             from labkit.jupyter.magics.host import run_host
 
             return run_host(notebook, line, cell, keep=keep)
+        case "box":
+            from labkit.jupyter.magics.box import run_box
+
+            return run_box(notebook, line, keep=keep)
         case "lab":
             from labkit.jupyter.magics.lab import run_lab
 
@@ -250,14 +254,10 @@ def _dispatch(
 
             run = run_check if name == "check" else run_hint
             return run(notebook, line, keep=keep)
-        case "handin":
-            from labkit.jupyter.magics.exercise import run_handin
+        case "handin" | "rehearse":
+            from labkit.jupyter.magics.exercise import run_handin, run_rehearse
 
-            return run_handin(notebook, line)
-        case "rehearse":
-            from labkit.jupyter.magics.exercise import run_rehearse
-
-            return run_rehearse(notebook, line)
+            return (run_handin if name == "handin" else run_rehearse)(notebook, line)
         case "writefile":
             from labkit.jupyter.magics.writefile import run_writefile
 

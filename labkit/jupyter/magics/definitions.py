@@ -19,6 +19,10 @@ _TEXT = """
 %host [--node NAME] COMMAND …: a command on the lab host, or on a node
     %host ip address
     %host --node worker-1 ip route
+%box COMMAND …: one step of a container that you build by hand
+    %box new mine
+    %box unshare uts
+    %box run hostname
 %lab COMMAND …: the lab itself, its views and its jobs
     %lab status
     %lab view

@@ -353,7 +353,7 @@ class Box:
             raise BoxSetupError(
                 f"cannot {op} in box {self.name}: its {' and '.join(sorted(self._failed_ops))} "
                 "failed, so it would work on this machine's own files",
-                hint=f"correct that step and run it again, or start over with Box({self.name!r})",
+                hint="correct that step and run it again, or start with a new box",
             )
         if op in _SETUP_OPS and not self._has_own_root:
             self._failed_ops.add(op)  # before the request, so that an interrupt counts as well

@@ -86,7 +86,7 @@ def test_a_learner_fills_gaps_and_answers_questions_in_chapter_01(chapter):
     page.page.evaluate(run)
     # Another command than the chapter's own, and as right.
     outputs.get_by_text("Correct.").wait_for()
-    outputs.get_by_text("The result is the lab host").wait_for()
+    outputs.get_by_text("The box sees the same as the lab host").wait_for()
     page.shoot(".jp-Notebook", "chapter-01-gap.png")
     page.execute("%lab leave 01")
     assert page.errors() == []
