@@ -151,6 +151,10 @@ class Instance:
                         ports.append(port)
         return list(parts.values())
 
+    def logs(self) -> None:
+        """List the last output of each service."""
+        _reply({part.service: part.log for part in self._parts()})
+
     def find(self, word: str, services: list[str]) -> None:
         """For each service, list its mounts, and the files that have got a word since the start."""
         minutes = int(time.time() - self._started_at) // 60 + 1

@@ -82,6 +82,10 @@ class RunningCopy:
                     tunnel.setblocking(False)
                     await relay(connection, tunnel)
 
+    def log_of(self, service: str) -> str:
+        """Return the last output of a service."""
+        return str(_call(self._lab, "instance.logs()").get(service, ""))
+
     def files_with(self, word: str, services: list[str]) -> dict[str, dict[str, list[str]]]:
         """Return the `files` and the `mounts` of each service that has written a word to disk."""
         return _call(self._lab, f"instance.find({word!r}, {services!r})")

@@ -115,6 +115,8 @@ def _observe(copy: RunningCopy, survey: Survey) -> list[Endpoint]:
 
 def _state_of(part: Part, service: Service, http_ports: list[int]) -> str:
     ports = ", ".join(map(str, sorted(http_ports or part.ports or part.loopback_ports)))
+    if http_ports and service.ports and service.ports.keys().isdisjoint(http_ports):
+        return f"answers HTTP on port {ports}, although its file names {min(service.ports)}"
     if http_ports:
         return f"answers HTTP on port {ports}"
     if part.ports:
@@ -160,6 +162,10 @@ def _record(
                 return _use_in(recordings, word, dotenv)
             except InvalidParameter as error:
                 user.say(f"Not yet: {error.message}" + (f"; {error.hint}." if error.hint else "."))
+            if any(item.status >= 500 for items in recordings.values() for item in items):
+                service = survey.description.facts["service"]
+                user.say(f"Some requests have failed. The log of {service} ends with:")
+                user.say(indent(copy.log_of(service), "    "))
     return None
 
 
