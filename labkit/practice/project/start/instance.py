@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import shlex
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import closing, suppress
 from dataclasses import asdict, dataclass, field
 from ipaddress import ip_address
@@ -14,6 +14,7 @@ from typing import Any
 
 from labkit.base.dockerapi.compose_labels import SERVICE_LABEL
 from labkit.base.errors import LabkitError
+from labkit.base.polling import wait_until
 from labkit.lessons.checks.state.engine_view import Container
 from labkit.load.application import Application, read_application
 from labkit.practice.project.compose import ComposeTrial
@@ -43,6 +44,7 @@ class Part:
     loopback_ports: list[int] = field(default_factory=list)
     health_check: str = ""
     log: str = ""
+    was_restarted: bool = False
 
     @property
     def has_failed(self) -> bool:
@@ -82,11 +84,30 @@ class Instance:
                 trial.build_all()
             trial.deploy()
             parts = self._settled_parts(expected)
+            if isinstance(trial, ComposeTrial) and any(part.has_failed for part in parts):
+                parts = self._started_again(trial, parts, expected)
         except LabkitError as error:
             problem = error.found if isinstance(error, Unmet) else error.message
             _reply({"problem": "\n".join([problem, *self._failures()])})
         else:
             _reply({"parts": [asdict(part) for part in parts]})
+
+    def _started_again(
+        self, trial: ComposeTrial, parts: list[Part], expected: dict[str, bool]
+    ) -> list[Part]:
+        """Start what has failed once the rest listens. A new database is slower than its client."""
+        failed = {part.service for part in parts if part.has_failed}
+        if rest := {name: value for name, value in expected.items() if name not in failed}:
+            wait_until(
+                lambda: not any(map(rest.get, _silent(self._parts(), rest))),
+                START_S / 2,
+                every_s=0.5,
+            )
+            trial.compose("up -d")
+            parts = self._settled_parts(expected)
+            for part in parts:
+                part.was_restarted = part.service in failed
+        return parts
 
     def _failures(self) -> Iterator[str]:
         with suppress(LabkitError, AttributeError):  # nothing may have been deployed
@@ -99,8 +120,7 @@ class Instance:
         while True:
             parts, members = self._parts(), self._trial.members()
             waited_s = time.monotonic() - started
-            heard = {p.service for p in parts if p.ports or p.loopback_ports or p.state == "done"}
-            silent = expected.keys() - heard
+            silent = _silent(parts, expected)
             is_waiting = any(expected[name] for name in silent) or silent == expected.keys()
             is_waiting |= bool(silent) and waited_s < _QUIET_S
             is_waiting |= bool(unsettled(members, time.time()))
@@ -170,6 +190,12 @@ class Instance:
                 if files:
                     holders[service] = {"files": files[:100], "mounts": mounts}
         _reply(holders)
+
+
+def _silent(parts: list[Part], services: Iterable[str]) -> set[str]:
+    """Return those of some services that neither listen nor have completed."""
+    heard = {p.service for p in parts if p.ports or p.loopback_ports or p.state == "done"}
+    return set(services) - heard
 
 
 def _reply(result: dict[str, Any]) -> None:

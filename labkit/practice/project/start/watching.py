@@ -101,6 +101,10 @@ def _observe(copy: RunningCopy, survey: Survey) -> list[Endpoint]:
         if not (part.has_failed or listens or service.ports):
             survey.not_servers.add(name)
         survey.user.say(f"  {name} {_state_of(part, service, survey.http_ports.get(name, []))}")
+        if part.was_restarted and not part.has_failed:
+            survey.user.say(
+                "    It failed at first, and was started again when the others were up."
+            )
         is_expected = service.ports or (service.build and not endpoints)
         if part.log and (part.has_failed or (is_expected and not part.ports)):
             survey.user.say(indent(part.log, "      "))
