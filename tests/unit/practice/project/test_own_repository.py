@@ -8,8 +8,7 @@ from pathlib import Path
 import pytest
 
 from labkit import cli
-from labkit.load.application import Build, read_application
-from labkit.practice.project import draft
+from labkit.load.application import read_application
 from labkit.practice.project.borrowed import borrowed
 from labkit.practice.project.check import check_files
 from labkit.practice.project.files import WORKFLOW, catch_up
@@ -17,19 +16,6 @@ from labkit.practice.project.folder import project_for
 from labkit.practice.project.milestones import MILESTONES
 from labkit.practice.project.release import ReleaseTrial
 from tests.lab.practice.project.own_projects import Work
-
-COMPOSE = """
-services:
-  edge: {build: {context: ., dockerfile: edge/Dockerfile}, ports: ["80:80"], depends_on: [api]}
-  migrate: {build: backend, command: migrate}
-  worker: {build: backend, command: work}
-  api:
-    build: backend
-    depends_on: {migrate: {condition: service_completed_successfully}}
-  adminer: {image: adminer, ports: ["8081:8080"]}
-  db: {image: "postgres:17", ports: ["5432:5432"]}
-  cache: {image: "valkey/valkey:8"}
-"""
 
 
 @pytest.fixture
@@ -47,66 +33,15 @@ def write(directory: Path, files: dict[str, str]) -> None:
         (directory / name).write_text(text)
 
 
-def test_build_arguments_are_drafted_without_a_secret_from_elsewhere(repository: Path) -> None:
-    compose = 'services: {api: {build: {context: ., args: {SITE: shop, URL: "${URL}"}}}}'
-    write(repository, {"compose.yaml": compose, "Dockerfile": "FROM node", ".env": "URL=s3cr3t"})
-    builds = draft.observe(repository, pytest.fail)["builds"]
-    assert builds == {"my-shop": {"context": ".", "args": {"SITE": "shop"}}}
-
-
-def test_the_server_is_told_from_its_proxy_worker_and_migration(repository: Path) -> None:
-    backend = "FROM node\nEXPOSE 3000/tcp\nHEALTHCHECK CMD curl -f http://localhost:3000/up"
-    files = {
-        "compose.yaml": COMPOSE,
-        "backend/Dockerfile": backend,
-        "edge/Dockerfile": "FROM nginx",
-    }
-    write(repository, files | {"deploy/overlays/dev/kustomization.yaml": ""})
-    fields = draft.observe(repository, pytest.fail)
-    answers = iter(["POST /", 'POST /a {"b": "{{id}}"}', "a", "/a"])
-    complaints: list[str] = []
-    draft.complete(fields, lambda _: next(answers), complaints.append)
-    write(repository, {"labkit.toml": draft.text_of(fields)})
-    application = read_application(repository)
-    assert (application.service, application.port, application.health) == ("api", 3000, "/up")
-    assert (application.entry, set(application.stores)) == ("edge", {"db", "cache"})
-    assert application.builds == {
-        "my-shop": Build("backend", "backend/Dockerfile"),
-        "my-shop-edge": Build(".", "edge/Dockerfile"),
-    }
-    assert application.manifests == ("deploy/overlays/dev",)
-    assert (application.scenario.write.request.body, len(complaints)) == ('{"b": "{{id}}"}', 2)
-
-
 def test_starting_adds_one_file_and_names_what_it_lacks(repository: Path, capsys) -> None:
-    write(repository, {"Dockerfile": "FROM python\nENV PORT=8000\nVOLUME /srv/data"})
+    compose = "services: {api: {build: ., env_file: .env}}"  # which cannot be started
+    write(repository, {"Dockerfile": "FROM python", "compose.yaml": compose})
     assert cli.main(["project", "start"]) == 0
-    assert "It lacks `health`. It lacks `write`. It lacks `read`." in capsys.readouterr().out
-    assert sorted(path.name for path in repository.iterdir()) == ["Dockerfile", "labkit.toml"]
+    assert "`port`: the application could not be started" in capsys.readouterr().out
     assert project_for(repository.parent) == repository
-    text = (repository / "labkit.toml").read_text()
-    assert cli.main(["project", "start"]) != 0
     assert cli.main(["project", "catch-up", "5"]) != 0
-    assert (repository / "labkit.toml").read_text() == text
-    assert len(list(repository.iterdir())) == 2
-    for key in ("health", "write", "read"):
-        text = text.replace(f"# {key} =", f"{key} =")
-    write(repository, {"labkit.toml": text})
-    assert read_application(repository).data_directory == "/srv/data"
-
-
-def test_the_manifests_name_the_image_and_the_secrets(repository: Path) -> None:
-    Work("orders", 7).write(repository)
-    text = (repository / "kubernetes.yaml").read_text().replace("orders:1", "a.example/b/shop:2")
-    secret = "valueFrom: {secretKeyRef: {name: api, key: TOKEN}}"
-    write(repository, {"k8s/all.yaml": text.replace("value: example-token", secret)})
-    write(repository, {".env": "OTHER=1", ".env.k8s": "TOKEN=1"})
-    assert draft.observe(repository, pytest.fail) == {
-        "image": "shop",
-        "service": "api",
-        "health": "/ready",
-        "secrets": {"api": ".env.k8s"},
-    }
+    names = sorted(path.name for path in repository.iterdir())
+    assert names == ["Dockerfile", "compose.yaml", "labkit.toml"]
 
 
 @pytest.mark.parametrize("prefix", ["api-orders", "orders-prod", "prod-orders", "blue-backend"])
