@@ -17,6 +17,7 @@ from labkit.practice.project.start.model import Model
 from labkit.practice.project.start.running_copy import Endpoint, RunningCopy
 
 _USUAL_PATHS = ("/healthz", "/health", "/api/health", "/health/", "/ready", "/up", "/ping")
+_OPENAPI_PAGE = "/docs"
 _LOCAL_URL = re.compile(r"(?:localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1\])(?::[\w${}]+)?(/[\w./-]*)")
 _NO_DATA = re.compile(r"^/(var/log|proc|dev|run)/|\.log(\.\d+)?$|/logs?/|sess(ion|_)|/cache/")
 _SETTLE_S = 20.0
@@ -71,7 +72,7 @@ async def healthy_path(target: Target, stated: Sequence[str], visited: Sequence[
     # A single-page application answers any path, so /healthz would mean nothing there.
     usual = () if await is_healthy(target, f"/{secrets.token_hex(6)}") else _USUAL_PATHS
     home = redirect_of(await _get(target, "/")).partition("?")[0]
-    for path in dict.fromkeys([*stated, *usual, "/", home, *visited]):
+    for path in dict.fromkeys([*stated, *usual, "/", home, *visited, _OPENAPI_PAGE]):
         if await is_healthy(target, path):
             return path
     return ""
