@@ -19,9 +19,9 @@ from functools import partial
 from pathlib import Path
 
 from labkit.base.lab.relayed_ports import SOCKETS, SPARE
+from labkit.base.network.socket_relay import relay
 from labkit.base.tasks import supervise
 from labkit.host.network.namespaces import enter, open_namespace
-from labkit.host.network.proxy import relay
 
 
 class PortRelay:

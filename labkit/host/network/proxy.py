@@ -20,6 +20,7 @@ from labkit.base.lab.machine_ports import MACHINE_PORTS, Port, open_listener
 from labkit.base.lab.publish_on import publish_addresses
 from labkit.base.lab.usage import USAGE, Usage
 from labkit.base.network.local_peer import is_own_connection
+from labkit.base.network.socket_relay import relay
 
 if TYPE_CHECKING:
     from labkit.host.network.bridge_driver import BridgeDriver
@@ -28,7 +29,6 @@ if TYPE_CHECKING:
 TargetResolver = Callable[[], Awaitable[tuple[str, int] | None]]
 """A function that looks up the target for each connection; None if there is no target."""
 
-_CHUNK_BYTES = 1 << 18
 _CONNECT_S = 10.0
 _UDP_IDLE_S = 60.0
 _UDP_CLIENTS_MAX = 256
@@ -127,34 +127,6 @@ def open_private_proxy(
 ) -> TcpProxy:
     """Open a TCP proxy for the lab's user alone. The target may be looked up per connection."""
     return _PrivateProxy(open_listener("tcp", *listen, is_private=True), target, plumbing)
-
-
-async def _pump(source: socket.socket, sink: socket.socket) -> None:
-    """Copy data until EOF, then shut down the sink for writing."""
-    loop = asyncio.get_running_loop()
-    try:
-        while data := await loop.sock_recv(source, _CHUNK_BYTES):
-            await loop.sock_sendall(sink, data)
-    finally:
-        with contextlib.suppress(OSError):
-            sink.shutdown(socket.SHUT_WR)
-
-
-async def relay(one: socket.socket, other: socket.socket) -> None:
-    """Relay both directions until both reach EOF or one fails. Half-close is supported."""
-    with contextlib.suppress(OSError):
-        async with asyncio.TaskGroup() as group:
-            group.create_task(_pump_or_shutdown(one, other))
-            group.create_task(_pump_or_shutdown(other, one))
-
-
-async def _pump_or_shutdown(source: socket.socket, sink: socket.socket) -> None:
-    try:
-        await _pump(source, sink)
-    except OSError:
-        for end in (source, sink):
-            with contextlib.suppress(OSError):
-                end.shutdown(socket.SHUT_RDWR)
 
 
 def _reset_on_close(connection: socket.socket) -> None:

@@ -23,6 +23,7 @@ from labkit.base.kubeapi.errors import StatusError
 from labkit.base.kubeapi.gateway_api import GATEWAY_RESOURCES
 from labkit.base.kubeapi.workloads import WORKLOADS
 from labkit.base.lab.usage import USAGE
+from labkit.base.network.socket_relay import relay
 from labkit.base.tasks import run_supervised
 from labkit.base.types import Json
 from labkit.cluster.control import Update
@@ -52,7 +53,6 @@ from labkit.daemon.kube.upstream.installation import kubernetes_dir
 from labkit.daemon.kube.upstream.manifests import API_PORT
 from labkit.daemon.kube.upstream.metrics_server import metrics_app, scrape_forever
 from labkit.daemon.kube.upstream.rest import CATALOG, RestClient, path_of
-from labkit.host.network.proxy import relay
 
 _GATEWAY_CRDS = {
     f"customresourcedefinitions.apiextensions.k8s.io/{name}": name for name in GATEWAY_RESOURCES

@@ -17,9 +17,9 @@ from typing import Any, NamedTuple, TypeVar
 
 from labkit.base.errors import LabkitError, Unavailable
 from labkit.base.network.local_peer import is_own_connection
+from labkit.base.network.socket_relay import relay
 from labkit.client.selection import Selection
 from labkit.grading.sandbox.interface import BaseLab
-from labkit.host.network.proxy import relay
 from labkit.load.application import parse_application
 from labkit.load.exchange import Target
 from labkit.practice.project.runner import Unmet
