@@ -5,7 +5,6 @@ pytest collects this file only when it is named, so a test run never changes the
 
 from __future__ import annotations
 
-import os
 import re
 import subprocess
 import sys
@@ -19,6 +18,7 @@ from labkit.base.polling import wait_until
 from tests.browser.conftest import ROOT, running_lab
 from tests.browser.instructor.invented_class import LAPTOP, write_class
 from tests.browser.jupyter.test_workspace import CHAPTER, type_in_editor
+from tests.lab.conftest import private_lab
 from tests.lab.practice.project.own_projects import write_weak_repository
 from tests.support.browser.panel import Learner
 from tests.support.browser.recording import record
@@ -116,8 +116,8 @@ def test_take_screenshot_of_a_report(browser: Any, tmp_path: Path) -> None:
     write_weak_repository(tmp_path / "notes")
     report = tmp_path / "report.html"
     command = [sys.executable, "-m", "labkit.cli", "project", "check", "--report", str(report)]
-    directories = {"LABKIT_HOME": str(tmp_path / "home"), "LABKIT_RUN": str(tmp_path / "run")}
-    subprocess.run(command, cwd=tmp_path / "notes", env=os.environ | directories, check=False)
+    with private_lab() as lab:
+        subprocess.run(command, cwd=tmp_path / "notes", env=lab.env, check=False)
     with browser.new_page(viewport={"width": 1100, "height": 900}) as page:
         page.goto(report.as_uri())
         page.get_by_text("Not ready: it loses data").wait_for()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,7 @@ from labkit.client.selection import Selection
 from labkit.practice.project.assessment.labs import assess
 from labkit.practice.project.assessment.results import Assessment, Harm
 from labkit.practice.project.files import catch_up
+from tests.lab.conftest import private_lab
 
 from .own_projects import write_repository, write_weak_repository
 
@@ -18,10 +20,11 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(1200), pytest.mark.namespace
 
 
 @pytest.fixture(autouse=True)
-def own_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in ("LABKIT_HOME", "LABKIT_RUN"):
-        monkeypatch.setenv(name, str(tmp_path / name))
-    monkeypatch.setenv("LABKIT_OFFLINE", "images")
+def own_lab(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    with private_lab(LABKIT_OFFLINE="images") as lab:
+        for name in ("LABKIT_HOME", "LABKIT_RUN", "LABKIT_OFFLINE"):
+            monkeypatch.setenv(name, lab.env[name])
+        yield
 
 
 def assessed(directory: Path) -> Assessment:
