@@ -114,7 +114,8 @@ def _failure(step: Step, trial: Trial, checked: CheckResult) -> Result:
     traits, result = TRAITS[step.general], step.result(trial.app, "failed")
     settings = [*trial.blamed, *(item for load in trial.loads for item in _settings(load))]
     places = places_of(trial, settings) or places_of(trial, [Setting(traits.owner, traits.keys)])
-    has_lost = trial.lost_writes or any(load.get("writes", {}).get("lost") for load in trial.loads)
+    writes = [load["writes"] for load in trial.loads if "writes" in load]
+    has_lost = trial.lost_writes or any(item["lost"] or item["incompatible"] for item in writes)
     return replace(
         result,
         harm=Harm.DATA if has_lost else result.harm,

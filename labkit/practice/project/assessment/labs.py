@@ -20,7 +20,7 @@ from labkit.client.selection import Selection
 from labkit.load.application import read_application
 from labkit.practice.project.assessment import examination, version_checks
 from labkit.practice.project.assessment.history import export, history_of
-from labkit.practice.project.assessment.plan import AREAS, Plan, plan_of, steps_of
+from labkit.practice.project.assessment.plan import AREAS, BUILD, Plan, plan_of, steps_of
 from labkit.practice.project.assessment.results import Assessment, Result
 from labkit.practice.project.route_checks import GATEWAY_IMAGE, routes_requests
 from labkit.practice.project.sandbox import (
@@ -62,7 +62,9 @@ def assess(
                 no_release = error.message
         plan = plan_of(project, application, no_release)
         for result in _results(learner, folder, plan, no_release, notify):
-            # Each lab builds the image, from the cache. Only a worse result is news.
+            # The first lab builds the image, and another may get that far too, from the cache.
+            if result.key == BUILD.key and result.outcome == "untested":
+                continue
             if result.key not in results or result.rank < results[result.key].rank:
                 results[result.key] = result
                 on_result(result)

@@ -52,7 +52,8 @@ def _places(trial: Trial, owner: str, keys: Sequence[str]) -> Iterator[Place]:
         for obj in objects:
             yield from _with_key(_definition(trial, paths, obj), keys)
         if owner and not objects:
-            yield from map(Place, paths)
+            for path in paths:
+                yield Place(f"{path}/" if (trial.directory / path).is_dir() else path)
 
 
 def _lines(directory: Path, name: str) -> list[Place]:

@@ -7,6 +7,7 @@ from dataclasses import asdict
 import pytest
 
 from labkit import cli
+from labkit.practice.project.assessment.plan import BUILD, steps_of
 from labkit.practice.project.assessment.report import html_of
 from labkit.practice.project.assessment.results import Result
 from labkit.practice.project.files import catch_up
@@ -88,6 +89,17 @@ def test_a_pipeline_gets_a_status_json_and_the_report(
 def test_a_wrong_flag_is_refused_before_anything_runs(project, capsys, words, message):
     assert cli.main([*project, *words]) not in (0, 3)
     assert message in capsys.readouterr().err
+
+
+def test_a_lab_that_did_not_get_to_the_build_takes_no_pass_away(project, monkeypatch, capsys):
+    def results(_learner, _folder, plan, *_):
+        yield from (step.result(plan.application, "passed") for step in steps_of(plan.labs[0]))
+        yield BUILD.result(plan.application, "untested", "the manifests are invalid")
+
+    monkeypatch.setattr("labkit.practice.project.assessment.labs._results", results)
+    cli.main([*project, "--json"])
+    printed = json.loads(capsys.readouterr().out)["results"]
+    assert [item["outcome"] for item in printed if item["name"] == "builds"] == ["passed"]
 
 
 def test_without_a_disposable_lab_nothing_passes(project, tmp_path, monkeypatch, capsys):
