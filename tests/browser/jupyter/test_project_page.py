@@ -1,8 +1,11 @@
 """A repository outside JupyterLab's root as the project, on a laptop's screen."""
 
+from contextlib import closing
+
 import pytest
 
-from tests.browser.conftest import running_lab
+from labkit.practice.project.results import project_key
+from tests.browser.conftest import TOKEN, running_lab
 from tests.browser.jupyter.test_workspace import shell, type_in_editor
 from tests.support.browser.panel import Learner
 
@@ -56,6 +59,13 @@ def test_the_screen_belongs_to_a_folder_outside_the_course(course, browser):
         assert sorted(path.name for path in shop.iterdir()) == ["Dockerfile", "k8s", "labkit.toml"]
         assert not (course.folder / "project/Dockerfile").exists()
 
+        url = f"{course.url}/labkit/api/project/files/{project_key(shop)}/Dockerfile"
+        assert page.request.get(f"{url}?content=1&token={TOKEN}").json()["type"] == "file"
+        assert page.request.get(f"{url}x?token={TOKEN}").status == 404
+        assert page.request.put(url, data={"type": "file"}).status == 403  # as from another site
+        with closing(browser.new_context()) as stranger:
+            assert stranger.request.get(url).status == 403
+
         page.reload()
         student.see_result("Milestone 1 is done")
         page.locator(".jp-FileEditor:visible").get_by_text("8080").wait_for()
@@ -85,8 +95,11 @@ def test_the_screen_belongs_to_a_folder_outside_the_course(course, browser):
         student.picture("project-renamed")
 
         student.click("Check all")
-        student.result.get_by_text("Image: The Dockerfile builds").wait_for()
+        student.result.get_by_text("The manifests describe api").wait_for()
         student.picture("project-checking")
+        student.click("2. A good Dockerfile")  # which must not end the check
+        student.see("store · Milestone 2")
+        student.bar.or_(student.panel).get_by_role("button", name="Report").first.click()
         report = page.frame_locator("#labkit-report iframe")
         report.get_by_text("does not run as root").first.wait_for()
         student.picture("project-report")

@@ -5,7 +5,7 @@
 /** @import { Milestone } from "./types.js" */
 
 import { projectFolder } from "./project_drive.js";
-import { showReport } from "./project_report.js";
+import { REPORT_ID, showReport } from "./project_report.js";
 
 const CHAPTER_LINK = /(?:^|\/)(notebooks\/\d\d-[\w-]+\.ipynb)(?:#.*)?$/;
 
@@ -59,7 +59,12 @@ export class ProjectPages {
 
   check(origin) {
     const options = { origin, needsLesson: true, showsEnd: true };
-    return this.actions.show("Check", `%lab project check ${this.#number}`, options);
+    return this.#judge("Check", `%lab project check ${this.#number}`, options);
+  }
+
+  // A check takes minutes, and would end with its page if the learner went on to another one.
+  #judge(title, command, options) {
+    return this.workspace.keepDuring(this.course.path, this.actions.show(title, command, options));
   }
 
   hint(origin) {
@@ -84,9 +89,11 @@ export class ProjectPages {
     const before = course.outline.project?.reported_ms;
     await this.workspace.saveFiles();
     const options = { needsLesson: true, showsEnd: true, isLarge: true };
-    if (!(await this.actions.show("Check all", "%lab project check", options))) return;
+    const result = await this.#judge("Check all", "%lab project check", options);
     await course.reload();
-    if (course.path === path && course.outline.project?.reported_ms !== before) await this.report();
+    if (!result || course.path !== path || course.outline.project?.reported_ms === before) return;
+    result.close(); // the report has all that it says
+    await this.report();
   }
 
   async report() {
@@ -106,7 +113,9 @@ export class ProjectPages {
     const address = link.getAttribute("href") ?? "";
     const chapter = this.course.chapters.find(({ path }) => path === address.match(CHAPTER_LINK)?.[1]);
     if (file) {
-      const { content, context } = await this.workspace.existingEditor(folder + file);
+      const { content, context, id } = await this.workspace.existingEditor(folder + file);
+      // A new editor brings the lesson to the front, where the report was.
+      for (const tab of [REPORT_ID, id]) this.actions.app.shell.activateById(tab);
       await context.ready;
       const position = { line: Math.min(Number(line) || 1, content.editor.lineCount) - 1, column: 0 };
       content.editor.setCursorPosition(position);

@@ -3,11 +3,11 @@
 
 import { element } from "./dom.js";
 
-const ID = "labkit-report";
+export const REPORT_ID = "labkit-report";
 
 // Shows a report, in place of an earlier one. `follow` gets each link that leads out of it.
 export function showReport({ shell }, { Widget }, { html, title, beside, follow }) {
-  [...shell.widgets("main")].find(({ id }) => id === ID)?.dispose();
+  [...shell.widgets("main")].find(({ id }) => id === REPORT_ID)?.dispose();
   const frame = element("iframe", { sandbox: "allow-same-origin", title, srcdoc: html });
   Object.assign(frame.style, { width: "100%", height: "100%", border: "0", background: "white" });
   frame.addEventListener("load", () => {
@@ -22,10 +22,10 @@ export function showReport({ shell }, { Widget }, { html, title, beside, follow 
     });
   });
   const widget = new Widget({ node: element("div", { tabindex: -1 }, frame) });
-  widget.id = ID;
+  widget.id = REPORT_ID;
   Object.assign(widget.title, { label: title, closable: true });
   widget.onActivateRequest = () => widget.node.focus();
   widget.onCloseRequest = () => widget.dispose();
   shell.add(widget, "main", { ref: beside.id, mode: "tab-after" });
-  shell.activateById(ID);
+  shell.activateById(REPORT_ID);
 }

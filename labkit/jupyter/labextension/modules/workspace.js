@@ -22,6 +22,7 @@ export class Workspace {
   #path = ""; // of the lesson that owns the right side
   #key = ""; // under which the right side is stored
   #members = new Set();
+  #kept = new Set();
   #opening = new Map();
   #placed = new WeakSet();
   /** @type {Record<string, { files: string[], terminals: string[] }>} */
@@ -204,13 +205,21 @@ export class Workspace {
     }
   }
 
+  // Keeps a lesson's tab open until `work` has ended, and returns its result.
+  async keepDuring(path, work) {
+    const entry = { path };
+    this.#kept.add(entry);
+    return work.finally(() => this.#kept.delete(entry));
+  }
+
   // Its shell or a needed kernel stays. A tab that would lose something goes behind the new lesson instead.
   async #putAway(widget, text) {
     await this.autosave(widget);
     await waitForSaves(widget.context);
     if (widget.isDisposed || widget === this.textOf(this.course.path)) return;
     const endsShell = isTerminal(widget) && widget.content.getOption("shutdownOnClose");
-    if (!endsShell && !widget.context?.model.dirty && !isRunning(widget)) widget.close();
+    const isBusy = isRunning(widget) || [...this.#kept].some(({ path }) => path === widget.context?.path);
+    if (!endsShell && !widget.context?.model.dirty && !isBusy) widget.close();
     else if (text) this.app.shell.add(widget, "main", { ref: text.id, mode: "tab-after", activate: false });
   }
 
