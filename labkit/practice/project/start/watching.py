@@ -218,7 +218,12 @@ def _find_stores(copy: RunningCopy, survey: Survey, service: Service, word: str)
     """Look for the word in the files of the server, and of the services that are not well known."""
     services = survey.model.services.values()
     unknown = [item.name for item in services if not (item.role or item.build)]
-    for name, found in copy.files_with(word, [service.name, *unknown]).items():
+    try:
+        holders = copy.files_with(word, [service.name, *unknown])
+    except LabkitError as error:  # the recording is still good
+        survey.description.lacks("store", f"which files have its data, because {error.message}")
+        return
+    for name, found in holders.items():
         directories = observation.data_directories(found["files"], found["mounts"])
         if name != service.name:
             survey.holders += [name] if directories else []
