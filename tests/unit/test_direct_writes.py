@@ -25,7 +25,7 @@ DESTRUCTIVE = re.compile(
 ALLOWED = {
     "it writes in a temporary directory, or one that it has just created": """
         release.create_repositories release.add_instruction survival_checks._requests
-        disposable_lab._delete
+        disposable_lab._delete sandbox.open_copy version_checks._write_manifests
         assignment.assign assignment.write_exercise dask_cluster._grade_on_worker
         data._download_volume files.create_directory image_checks._build_variant
         kubeconfig._pipe_path original._without_answers publish._copy_page
