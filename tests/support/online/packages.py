@@ -1,7 +1,7 @@
 """The files of the mock package servers, by host and path.
 
-PyPI has Flask and its dependencies, Alpine has bash, and Debian and npm have `hello-mock`.
-For chapter 25, Debian also has this machine's make, and npm the packages of the sample `bookings`.
+PyPI has Flask and its dependencies, Alpine has bash and gcc, and Debian and npm have `hello-mock`.
+Debian also has this machine's make, and npm the packages in the samples' lock files.
 """
 
 import base64
@@ -36,7 +36,9 @@ ALPINE, DEBIAN, NPM = "dl-cdn.alpinelinux.org", "deb.debian.org", "registry.npmj
 HOSTS = (PYPI, PYPI_FILES, ALPINE, DEBIAN, NPM)
 ALPINE_BRANCHES = [f"v3.{minor}" for minor in range(20, 30)]
 PYTHON = "python:slim"
-NPM_LOCK = SAMPLES / "bookings/package-lock.json"
+APK_VERSIONS = {"bash": "5.2-r0", "gcc": "12.2-r0", "musl-dev": "1.2-r0"}
+NPM_LOCKS = sorted(SAMPLES.glob("*/package-lock.json"))
+NPM_CPU = {"amd64": "x64"}.get(architecture(), architecture())
 
 
 def _pypi(_cache):
@@ -65,7 +67,10 @@ def _apk_segment(name, data):
 def _apk_data(archive):
     """Return the last segment of an apk file, in which every file carries its checksum."""
     buffer = io.BytesIO()
-    with tarfile.open(archive) as source, tarfile.open(fileobj=buffer, mode="w:gz") as target:
+    with (
+        tarfile.open(archive) as source,
+        tarfile.open(fileobj=buffer, mode="w:gz", compresslevel=1) as target,
+    ):
         for member in source:
             data = source.extractfile(member).read() if member.isreg() else member.linkname.encode()
             member.uname = member.gname = "root"
@@ -74,23 +79,35 @@ def _apk_data(archive):
     return buffer.getvalue()
 
 
-def _alpine(cache):
-    """Return a signed repository in the format of https://wiki.alpinelinux.org/wiki/Apk_spec."""
-    bash, machine, version = pack("bash"), platform.machine(), "5.2-r0"
-    data = _apk_data(bash.file)
-    info = f"pkgname = bash\npkgver = {version}\narch = {machine}\nsize = {bash.size}\n"
+def _apk(name, version):
+    """Return the file and the index entry of a package with this machine's programs."""
+    packed, machine = pack(name), platform.machine()
+    data = _apk_data(packed.file)
+    info = f"pkgname = {name}\npkgver = {version}\narch = {machine}\nsize = {packed.size}\n"
+    # Each package has all the libraries that it needs, so their files overlap.
+    info += "".join(f"replaces = {other}\n" for other in APK_VERSIONS if other != name)
     info += f"datahash = {hashlib.sha256(data).hexdigest()}\n"
     control = _apk_segment(".PKGINFO", info.encode())
     entry = f"C:Q1{base64.b64encode(hashlib.sha1(control).digest()).decode()}\n"
-    entry += f"P:bash\nV:{version}\nA:{machine}\nS:{len(control + data)}\nI:{bash.size}\n\n"
+    entry += f"P:{name}\nV:{version}\nA:{machine}\nS:{len(control + data)}\nI:{packed.size}\n\n"
+    return control + data, entry
+
+
+def _alpine(cache):
+    """Return a signed repository in the format of https://wiki.alpinelinux.org/wiki/Apk_spec."""
+    main, listing = {}, ""
+    for name, version in APK_VERSIONS.items():
+        main[f"{name}-{version}.apk"], entry = _apk(name, version)
+        listing += entry
     files = {}
-    for repository, entries in (("main", entry), ("community", "")):
+    for repository, packages, entries in (("main", main, listing), ("community", {}, "")):
         index = gzip.compress(tar_of({"APKINDEX": entries.encode()}))
         signature = cache.apk_key.sign(index, padding.PKCS1v15(), hashes.SHA1())
         signed_index = _apk_segment(f".SIGN.RSA.{APK_KEY_NAME}", signature) + index
         for branch in ALPINE_BRANCHES:
-            files[f"{ALPINE}/alpine/{branch}/{repository}/{machine}/APKINDEX.tar.gz"] = signed_index
-            files[f"{ALPINE}/alpine/{branch}/main/{machine}/bash-{version}.apk"] = control + data
+            directory = f"{ALPINE}/alpine/{branch}/{repository}/{platform.machine()}"
+            files[f"{directory}/APKINDEX.tar.gz"] = signed_index
+            files |= {f"{directory}/{name}": data for name, data in packages.items()}
     return files
 
 
@@ -132,7 +149,7 @@ def debian_archive(age_days=0, version=1):
 
 
 def _npm_package(name, version, tarball):
-    url = f"{NPM}/{name}/-/{name}-{version}.tgz"
+    url = f"{NPM}/{name}/-/{Path(name).name}-{version}.tgz"
     integrity = "sha512-" + base64.b64encode(hashlib.sha512(tarball).digest()).decode()
     manifest = {"name": name, "version": version}
     manifest["dist"] = {"tarball": f"https://{url}", "integrity": integrity}
@@ -148,11 +165,13 @@ def _npm(_cache):
 
 def _locked_npm(_cache):
     files = {}
-    for path, package in json.loads(NPM_LOCK.read_bytes())["packages"].items():
-        if path:
-            name, version = Path(path).name, package["version"]
-            download = NodeIndex().fetch(name, f"{name}-{version}.tgz")
-            files |= _npm_package(name, version, b"".join(download.pieces))
+    for lock in NPM_LOCKS:
+        for path, package in json.loads(lock.read_bytes())["packages"].items():
+            is_for_linux = "linux" in package.get("os", ["linux"])
+            if path and is_for_linux and NPM_CPU in package.get("cpu", [NPM_CPU]):
+                name, version = path.removeprefix("node_modules/"), package["version"]
+                download = NodeIndex().fetch(name, Path(package["resolved"]).name)
+                files |= _npm_package(name, version, b"".join(download.pieces))
     return files
 
 
@@ -173,7 +192,7 @@ def build_packages(cache, images):
     for build in builders:
         inputs = [
             Path(__file__).read_bytes(),
-            NPM_LOCK.read_bytes(),
+            [lock.read_bytes() for lock in NPM_LOCKS],
             LOCK.read_bytes(),
             build.__name__,
         ]
