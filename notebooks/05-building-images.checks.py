@@ -11,8 +11,8 @@ from pathlib import Path
 from labkit.checks import (
     Attempt,
     Chapter,
-    ExecResult,
     Verdict,
+    Wait,
     dig,
     expect,
     expect_equal,
@@ -29,6 +29,7 @@ chapter.retire("0061c04b 9934914a de322faa fa1689c9")
 chapter.retire("d10c6288")
 chapter.retire("294ccd3f")
 chapter.retire("a1321165")
+chapter.retire("338c26e4 3fc6cc36 48acdb98 7c4e4dd5 8e2018bf 962ae5e9 bc43b025 d5f737b5 f53b6571")
 
 
 def expect_busybox_base(world: Attempt, image: str) -> Verdict:
@@ -260,20 +261,23 @@ def caches_installation(world: Attempt) -> Iterator[Verdict]:
     )
 
 
-# Gap: .env
 step = chapter.step(
     "dockerignore",
-    hint="Exclude the file that contains the password. `!ls -a shop` lists the build context.",
+    hint="Write one pattern on each line. `!ls -a shop` lists the build context.",
     mistakes={
-        "^env$": "The dot is part of the file's name.",
-        r"^\.?/?shop/": "A pattern starts at the build context, so leave out `shop/`.",
-        "^!": "A pattern that begins with `!` is an exception: it includes the file.",
+        "(?m)^env$": "The dot is part of the file's name.",
+        r"(?m)^\.?/?shop/": "A pattern starts at the build context, so leave out `shop/`.",
+        r"(?m)^!\.env": "A pattern that begins with `!` is an exception: it includes the file.",
+        r"(?m)^\S+,? +\S+$": "Each pattern needs a line of its own.",
     },
-    right=[".env", "**/.env*", "*.env"],
+    right=[".env\ndump.sql", "*\n!index.html\n!packages.txt"],
 )
 
 
-@step.check(title="the password file is not in the image", wrong=["env", "!.env", "shop/.env"])
+@step.check(
+    title="the password file is not in the image",
+    wrong=["env", "!.env", "shop/.env", ".env dump.sql"],
+)
 def omits_password(world: Attempt) -> Verdict:
     build = world.run("docker build -q -t shop:6 shop")
     if build.exit_code:
@@ -287,7 +291,18 @@ def omits_password(world: Attempt) -> Verdict:
     )
 
 
-@step.check(title="the shop's own files are still in it", wrong=[".env\n*.html"])
+@step.check(title="the database's copy is not in it", wrong=[".env"])
+def omits_dump(world: Attempt) -> Verdict:
+    files = world.read("docker run --rm shop:6 ls -A").split()
+    return expect(
+        "dump.sql" not in files,
+        expected="the shop's files without `dump.sql`",
+        found=", ".join(files),
+        hint="Add a line with a pattern that matches `dump.sql`.",
+    )
+
+
+@step.check(title="the shop's own files are still in it", wrong=[".env\n*.sql\n*.html"])
 def keeps_own_files(world: Attempt) -> Iterator[Verdict]:
     files = world.read("docker run --rm shop:6 ls -A").split()
     for name in ("index.html", "packages.txt"):
@@ -351,110 +366,145 @@ def installs_again(world: Attempt) -> Verdict:
 # -- Part 05.3 ------------------------------------------------------------------------------------
 
 
-# The first stage uses Debian, and the last uses the much smaller BusyBox. How large is the …
-step = chapter.step("multi-stage size")
+chapter.step(
+    "big image",
+    waits=[
+        Wait(
+            "the server to listen", "docker logs prices", until="listening", container="prices"
+        ).before_line("wget")
+    ],
+)
+
+
+# A last step has deleted most of the compiler. How large is the new image?
+step = chapter.step("deleted compiler")
 
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    size = float(world.search(r"prices:product ([\d.]+) ?MB")[1])
-    return "about as large as BusyBox" if size < 30 else "about as large as Debian"
+    big = float(world.search(r"prices:big ([\d.]+) ?MB")[1])
+    cleaned = float(world.search(r"prices:cleaned ([\d.]+) ?MB")[1])
+    return "much-smaller" if cleaned < big - 1 else "as-large"
 
 
-# Is the image with a single `RUN` smaller?
-step = chapter.step("single run")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    sizes = {tag: float(size) for tag, size in re.findall(r"size:(\w+) ([\d.]+) ?MB", world.output)}
-    return "yes" if sizes["one"] < sizes["two"] - 1 else "no"
-
-
-# What does a container of this image print?
-step = chapter.step("entrypoint and cmd")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    return world.output.strip()
-
-
-TEXTS = """\
-FROM debian
-WORKDIR /texts
-RUN bash --version > version; bash --help > help
+COMPILE = """\
+FROM alpine
+RUN apk add --no-cache gcc musl-dev
+WORKDIR /src
+COPY . .
+RUN gcc -o server server.c
 """
-SMALL = f"""{TEXTS}\
-FROM busybox:latest
-WORKDIR /manual
-COPY --from=0 /texts .
-"""
-COMMAND = 'ENTRYPOINT ["cat"]\nCMD ["version"]'
+TWO_STAGES = COMPILE + "FROM alpine\nCOPY --from=0 /src/server /bin/\n"
+ON_SCRATCH = COMPILE + "FROM scratch\nCOPY --from=0 /src/server /bin/\n"
+COMMAND = 'ENTRYPOINT ["/bin/server"]\nCMD ["8080"]'
+SMALL_MB_MAX = 30
 
 step = chapter.step(
     "Task 05.3",
-    hint="There are two problems. When must `bash` run, if the image is not to contain it? And "
-    "which part of an image's command does the word `help` replace?",
+    hint="There are two problems. Which file does a container need from the build? And which "
+    "part of an image's command does the word `9000` replace?",
     mistakes={
-        r"(?im)^\s*COPY\s(?!.*--from)": (
+        r"(?im)^\s*COPY\s+(?!--)\S*server\s": (
             "Stages do not share files. Without `--from`, `COPY` reads the build context."
         ),
-        r'RUN\s*\[.*">"': "The exec form has no shell, so `>` writes no file. Use the shell form.",
+        r"(?im)^\s*COPY\s+(\./)?prices/": (
+            "The source is relative to the build context, which is already the folder `prices`."
+        ),
     },
-    right=[SMALL + 'ENTRYPOINT ["sh", "-c", "cat ${1:-version}", "sh"]'],
-    failing=[SMALL.replace("--from=0 ", "") + COMMAND],
-)
-
-
-def expect_text_of_bash(world: Attempt, option: str, result: ExecResult, hint: str) -> Verdict:
-    text = world.read(f"docker run --rm debian bash {option}")
-    return expect_output(result, hint=hint) and expect(
-        result.stdout.strip() == text,
-        expected=f"the output of Debian's `bash {option}`",
-        found="the output below" if result.stdout else "no output",
-        hint=hint,
-    )
-
-
-@step.check(
-    title="the image does not contain Debian",
-    hint="Write each text to a file in a first stage, and copy the files into a `busybox` stage.",
-    wrong=[TEXTS + COMMAND],
-)
-def omits_debian(world: Attempt) -> Verdict:
-    debian = world.image("debian")["RootFS"]["Layers"]
-    layers = dig(world.image("manual:1"), "RootFS", "Layers", default=[])
-    return expect(
-        debian[0] not in layers,
-        expected="a small base image",
-        found="the layers of debian",
-        look="docker history manual:1",
-        hint="Only the last stage becomes the image.",
-    )
-
-
-@step.check(
-    title="without an argument, it prints the version",
-    hint="The last stage needs its own command, which prints a file that you copied there.",
-    wrong=[SMALL + 'CMD ["bash", "--version"]', SMALL + 'ENTRYPOINT ["cat"]\nCMD ["help"]'],
-)
-def prints_version(world: Attempt) -> Verdict:
-    hint = f"The container's command is `{json.dumps(command_of(world, 'manual:1'))}`."
-    return expect_text_of_bash(world, "--version", world.run_image("manual:1"), hint)
-
-
-@step.check(
-    title="with the argument `help`, it prints the help",
-    hint=[
-        "The argument replaces `CMD`, and is appended to an `ENTRYPOINT` in the exec form.",
-        "If the entrypoint is `cat`, an argument is the name of a file.",
+    right=[
+        ON_SCRATCH.replace("gcc -o", "gcc -static -o") + COMMAND,
+        TWO_STAGES + 'USER 1000\nENTRYPOINT ["sh", "-c", "exec server ${1:-8080}", "sh"]',
     ],
-    wrong=[SMALL + 'CMD ["cat", "version"]', SMALL + "ENTRYPOINT cat version"],
+    failing=[
+        TWO_STAGES.replace("--from=0 ", "") + COMMAND,
+        TWO_STAGES.replace("COPY . .", "COPY prices/server.c .") + COMMAND,
+    ],
 )
-def prints_help(world: Attempt) -> Verdict:
-    hint = "Which program does the word `help` reach, or does it become the program?"
-    return expect_text_of_bash(world, "--help", world.run("docker run --rm manual:1 help"), hint)
+
+
+def expect_serves(world: Attempt, image: str, argument: str, text: str, hint: str) -> Verdict:
+    """Start an image, and ask for the prices on the port in `argument`, or else on 8080."""
+    world.read("docker run --rm busybox true")  # a small image may have no wget of its own
+    name, url = f"labkit-check-{secrets.token_hex(4)}", f"127.0.0.1:{argument or 8080}"
+    request = f"for i in 1 2 3 4 5; do wget -T 2 -qO- {url} && exit; sleep 1; done; exit 1"
+    try:
+        result = world.run(f"docker run -d --name {name} {image} {argument}")
+        if world.container(name).running:
+            result = world.run(
+                f"docker run --rm --network container:{name} busybox sh -c '{request}'"
+            )
+            if result.exit_code == 0:
+                return expect_output(result, text, hint=hint)
+        # Docker's error has the cause if the program did not start, and the log if it did.
+        has_started = not world.inspect(name)["State"]["Error"]
+        found = world.logs(name) if has_started else result.output
+    finally:
+        world.read(f"docker rm -f {name}")
+    if "no such file or directory" in found:
+        hint = (
+            "Either the program is not at that path in the last stage, or that stage lacks its "
+            "libraries. Use the same base image in both stages."
+        )
+    elif "usage: server" in found:
+        hint = f"The server needs exactly one argument, its port. {hint}"
+    return expect(False, expected=f"the prices at {url}", found=found or "no answer", hint=hint)
+
+
+@step.check(
+    title=f"the image is smaller than {SMALL_MB_MAX} MB",
+    hint="Compile in a first stage. Then begin again with `FROM`, and copy only the program.",
+    wrong=[COMPILE + "RUN rm -rf /usr/lib/gcc /usr/libexec/gcc\n" + COMMAND],
+)
+def is_small(world: Attempt) -> Verdict:
+    size_mb = world.image("prices:small")["Size"] / 1e6
+    return expect(
+        size_mb < SMALL_MB_MAX,
+        expected=f"less than {SMALL_MB_MAX} MB",
+        found=f"{size_mb:.0f} MB",
+        look="docker history prices:small",
+        hint="The image has all layers of the last stage, even those whose files you deleted.",
+    )
+
+
+@step.check(
+    title="without an argument, it serves the prices on port 8080",
+    hint="The last stage needs its own `ENTRYPOINT` and `CMD`. It inherits none from the first.",
+    wrong=[TWO_STAGES, TWO_STAGES + 'ENTRYPOINT ["server"]', ON_SCRATCH + COMMAND],
+)
+def serves_by_default(world: Attempt) -> Verdict:
+    command = json.dumps(command_of(world, "prices:small"))
+    hint = f"The last stage gives the container the command `{command}`."
+    return expect_serves(world, "prices:small", "", "bread", hint)
+
+
+@step.check(
+    title="with the argument `9000`, it serves them on that port",
+    hint="The program belongs in `ENTRYPOINT`, and its default argument in `CMD`.",
+    wrong=[TWO_STAGES + 'CMD ["server", "8080"]', TWO_STAGES + "ENTRYPOINT server 8080"],
+)
+def serves_on_given_port(world: Attempt) -> Verdict:
+    if world.image("prices:small")["Config"].get("Entrypoint"):
+        hint = "`9000` replaces only `CMD`, and reaches only an `ENTRYPOINT` in the exec form."
+    else:
+        hint = "`9000` replaces all of `CMD`, so Docker looks for a program with that name."
+    return expect_serves(world, "prices:small", "9000", "bread", hint)
+
+
+@step.check(
+    title="a new price in `server.c` gets into the next build",
+    wrong=["FROM alpine\nCOPY --from=prices:big /server /bin/\n" + COMMAND],
+)
+def compiles_source(world: Attempt) -> Iterator[Verdict]:
+    image = f"labkit-check-{secrets.token_hex(4)}"
+    with tempfile.TemporaryDirectory() as context:
+        shutil.copytree("prices", context, dirs_exist_ok=True)
+        source = Path(context, "server.c")
+        source.write_bytes(source.read_bytes().replace(b"bread", b"cake 4.00, bread"))
+        yield expect_output(world.run(f'docker build -q -t {image} "{context}"'))
+    hint = "The build must copy `server.c` and compile it, and not take a finished program."
+    verdict = expect_serves(world, image, "", "cake 4.00", hint)
+    world.run(f"docker rmi {image}")
+    yield verdict
 
 
 # -- Part 05.4 ------------------------------------------------------------------------------------
