@@ -3,18 +3,21 @@
 import json
 import os
 import re
-import shlex
+import secrets
+import shutil
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from labkit import SAMPLES
 from labkit.checks import (
     Attempt,
     Chapter,
     Verdict,
     Wait,
     dig,
+    eventually,
     expect,
     expect_equal,
     expect_image,
@@ -27,6 +30,8 @@ chapter.retire("b174cab7")
 chapter.retire("10ca9933 32f6b265 827a1024 9c83845c bd7527a1 cddf9a01 f8d83afa")
 chapter.retire("0c01d08b 1fc9a8a5 7f675212 9d895e62 a21a6371 a4aaff52 c06cf97a f5881f89")
 chapter.retire("65c5d232")
+chapter.retire("065f313f 0fcc91ce 1a163ae1 39f817f8 3e51f78e 4d88338f 5e1c7b42 949b0cd0 ae956e6b")
+chapter.retire("b4047145 bddc90dd d181ab2b ee7b6f36")
 
 FOR_WEB_SERVER_TO_LISTEN = Wait(
     "the web server to listen",
@@ -109,9 +114,9 @@ def mounts(world: Attempt, name: str) -> list[str]:
     return [f"{mount.get('source', '')}:{mount['target'].rstrip('/')}" for mount in volumes]
 
 
-def health_test(world: Attempt) -> str:
-    kind, *words = dig(service(world, "redis"), "healthcheck", "test") or ["NONE"]
-    return shlex.join(["sh", "-c", *words] if kind == "CMD-SHELL" else words)
+def edited(text: str) -> str:
+    """Return an answer that leaves compose.yaml with this text, as the editor would."""
+    return f"%%writefile compose.yaml\n{text}"
 
 
 def substitute(path: str, pattern: str, text: str) -> None:
@@ -119,17 +124,6 @@ def substitute(path: str, pattern: str, text: str) -> None:
 
 
 # -- Part 09.1 ------------------------------------------------------------------------------------
-
-
-# The shop connects to the name `redis`. What does the page show?
-step = chapter.step("unresolved name", waits=[FOR_WEB_SERVER_TO_LISTEN, FOR_REDIS_TO_ANSWER])
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    if "Visits: 1" in world.output:
-        return "Visits: 1"
-    return "an error" if "error: 500" in world.output else None
 
 
 # Gap: %docker run -d --name web ____ -p {port}:8080 shop:1
@@ -261,15 +255,18 @@ services:
 name: counter"""
 
 step = chapter.step(
-    "first file",
-    hint="Follow the example. Below `services`, `web` needs `build` and `ports`, and `redis` "
-    "needs `image`.",
+    "Task 09.2a",
+    hint="The script built the directory `shop`, published its port 8080, and ran `redis:8`. "
+    "The example has the keys for all but the build.",
     mistakes={
         r"\{port\}": (
             "port is a Python variable, which Compose cannot read. Use the environment variable."
         )
     },
-    right=[TWO_SERVICES],
+    right=[
+        TWO_SERVICES,
+        TWO_SERVICES.replace('"$WEB_PORT:8080"', '{target: 8080, published: "${WEB_PORT}"}'),
+    ],
 )
 
 
@@ -327,25 +324,35 @@ def _(world: Attempt) -> str | None:
     return "the containers are recreated" if is_recreated else None
 
 
-# Gap: the line below `environment:`
+def with_environment(value: str) -> str:
+    return edited(TWO_SERVICES.replace("    ports", f"    environment: {value}\n    ports"))
+
+
 step = chapter.step(
-    "environment",
-    hint="Write an entry of a mapping, `KEY: VALUE`, or an item of a list, `- KEY=VALUE`.",
-    right=["- MESSAGE=Welcome", "{MESSAGE: Welcome}", '\n      MESSAGE: "Welcome"'],
+    "Task 09.2b",
+    hint="The script used `-e MESSAGE=Welcome`. Below `environment`, write an entry of a "
+    "mapping, `KEY: VALUE`, or an item of a list, `- KEY=VALUE`.",
+    right=[with_environment("[MESSAGE=Welcome]"), with_environment('{MESSAGE: "Welcome"}')],
 )
 
 
-@step.check(title="The file is valid", wrong=["MESSAGE=Welcome"])
+@step.check(title="The file is valid", wrong=[with_environment("MESSAGE=Welcome")])
 def environment_is_valid(world: Attempt) -> Verdict:
     return expect_valid_file(
         world, "The value must be a mapping, `KEY: VALUE`, or a list, `- KEY=VALUE`."
     )
 
 
-@step.check(title="MESSAGE is Welcome in web", wrong=["{MESSAGE=Welcome}"])
+@step.check(
+    title="MESSAGE is Welcome in web",
+    wrong=[
+        with_environment("{MESSAGE=Welcome}"),
+        edited(TWO_SERVICES.replace('"redis:8"', '"redis:8", environment: [MESSAGE=Welcome]')),
+    ],
+)
 def has_greeting(world: Attempt) -> Verdict:
     variables = service(world, "web").get("environment") or {}
-    hint = ""
+    hint = "`environment` belongs below `web`, in the same column as `build`. Save the file."
     if any(re.search("[:=]", name) for name in variables):
         hint = (
             "A mapping uses a colon and a space: `KEY: VALUE`. A list uses an equals "
@@ -363,7 +370,7 @@ def has_greeting(world: Attempt) -> Verdict:
 step = chapter.step(
     "changed up",
     waits=[
-        # The learner's first file may have given Redis settings that the chapter's lacks.
+        # The learner's edit may have changed Redis too.
         Wait("Redis to match the file", "compose up -d redis", until="Recreated", count=0),
         FOR_WEB_SERVICE.before_line("curl"),
         FOR_REDIS_SERVICE.before_line("curl"),
@@ -382,8 +389,7 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# After `compose down` and `compose up -d`, the counter …
-step = chapter.step(
+chapter.step(
     "down and up",
     waits=[
         FOR_WEB_SERVICE.before_line("# after"),
@@ -392,45 +398,45 @@ step = chapter.step(
 )
 
 
-@step.outcome
-def _(world: Attempt) -> str | None:
-    counts = [int(count) for count in re.findall(r"Visits: (\d+)", world.output)]
-    if len(counts) != 2:
-        return None
-    if counts[1] == 1:
-        return "restarts at 1"
-    return "continues" if counts[1] > counts[0] else None
+def with_volume(mount: str, declared: str = "volumes: {counts: {}}") -> str:
+    services = with_environment("[MESSAGE=Welcome]")
+    return services.replace('"redis:8"', f'"redis:8", volumes: [{mount}]') + f"\n{declared}"
 
 
-# Gap: - ____
 step = chapter.step(
-    "named volume",
-    hint="The syntax is that of docker run -v: NAME:PATH.",
-    mistakes={
-        r"^\w+: /": "Leave out the space. With it, YAML reads a mapping instead of a string.",
-        r"^\.?/.*:": (
-            "A source that begins with / or ./ is a host path. Start with the volume's name."
-        ),
-    },
-    right=["{type: volume, source: counts, target: /data}", "/scratch\n      - counts:/data"],
+    "Task 09.2c",
+    hint="Follow the example: one `volumes` belongs to the service `redis`, and one to the file.",
+    right=[
+        with_volume("{type: volume, source: counts, target: /data}"),
+        with_volume("counts:/data/:rw"),
+    ],
 )
 
 
-@step.check(title="The file is valid", wrong=["counts: /data"])
+@step.check(
+    title="The file is valid",
+    wrong=[with_volume("counts: /data"), with_volume("counts:/data", declared="")],
+)
 def volumes_are_valid(world: Attempt) -> Verdict:
-    return expect_valid_file(world)
+    result = world.run("compose config -q")
+    hint = "Write `NAME:PATH` without a space. With one, YAML reads a mapping instead of a string."
+    if "undefined volume" in result.output:
+        hint = "Declare the volume too, below a key `volumes` that is not indented."
+    return expect_output(result, hint=hint if "volume" in result.output else "")
 
 
-@step.check(title="redis mounts the volume counts", wrong=["./counts:/data"])
+@step.check(title="redis mounts the volume counts", wrong=[with_volume("./counts:/data")])
 def mounts_counts(world: Attempt) -> Verdict:
     mounts = service(world, "redis").get("volumes", [])
     sources = [f"{mount['type']} {mount.get('source', 'without a name')}" for mount in mounts]
     return expect_in(
-        "volume counts", sources, hint="The syntax is that of `docker run -v`: `NAME:PATH`."
+        "volume counts",
+        sources,
+        hint="`redis` needs an item `NAME:PATH`. With `./`, the source is a directory instead.",
     )
 
 
-@step.check(title="It is writable at /data", wrong=["counts:/data:ro"])
+@step.check(title="It is writable at /data", wrong=[with_volume("counts:/data:ro")])
 def is_writable_at_data(world: Attempt) -> Iterator[Verdict]:
     volumes = service(world, "redis")["volumes"]
     targets = {
@@ -520,45 +526,6 @@ def _(world: Attempt) -> str | None:
     return "succeeds" if "0" in lines else None
 
 
-# Gap: test: ____
-step = chapter.step(
-    "health check",
-    hint="Which of the three commands needs an answer from the server?",
-    right=["[CMD, redis-cli, ping]"],
-)
-
-
-@step.check(title="The file is valid", wrong=["[CMD, redis-cli, ping"])
-def healthcheck_is_valid(world: Attempt) -> Verdict:
-    return expect_valid_file(world)
-
-
-@step.check(
-    title="The test fails while Redis is not running",
-    wrong=["test -d /data", "redis-cli --version"],
-)
-def fails_without_server(world: Attempt) -> Verdict:
-    world.read("docker image inspect redis:8")  # without the image, any test would fail
-    status = world.run(f"docker run --rm redis:8 timeout 10 {health_test(world)}").exit_code
-    return expect(
-        status != 0,
-        expected="a failure",
-        found=f"exit status {status}",
-        hint="That command also succeeds without a server, so `report` would start too early. "
-        "The test must talk to Redis.",
-    )
-
-
-@step.check(title="The test succeeds when Redis answers", wrong=["ping"])
-def succeeds_with_server(world: Attempt) -> Verdict:
-    script = '(redis-server & until redis-cli ping; do sleep 0.1; done) > /dev/null 2>&1; "$@"'
-    command = f"docker run --rm redis:8 timeout 20 sh -c '{script}' sh {health_test(world)}"
-    return expect_output(
-        world.run(command),
-        hint="That command fails although Redis is ready, so `report` would never start.",
-    )
-
-
 # We use `--scale web=3` with one published port. What happens?
 step = chapter.step("scale with port")
 
@@ -572,6 +539,7 @@ def _(world: Attempt) -> str | None:
 
 
 THREE_SERVICES = """\
+%%writefile compose.yaml
 name: counter
 networks: {public: {}, back: {}}
 volumes: {counts: {}}
@@ -588,9 +556,15 @@ services:
     networks: [public]"""
 
 step = chapter.step(
-    "three services",
-    hint="Start from the previous file. You need two networks, and `web` joins both.",
-    right=[THREE_SERVICES],
+    "Task 09.3a",
+    hint="Only `proxy` publishes a port, and it mounts `./proxy.conf`. You need two networks, "
+    "and `web` joins both.",
+    right=[
+        THREE_SERVICES.replace("scale: 3", "deploy: {replicas: 3}")
+        .replace("[back, public]", "[back, default]")
+        .replace("    networks: [public]", ""),
+        THREE_SERVICES,
+    ],
 )
 
 
@@ -627,7 +601,10 @@ def configures_proxy(world: Attempt) -> Verdict:
 
 @step.check(
     title="web has three replicas and no published port",
-    wrong=[THREE_SERVICES.replace("    scale: 3\n", "")],
+    wrong=[
+        THREE_SERVICES.replace("    scale: 3\n", ""),
+        THREE_SERVICES.replace("scale: 3", 'scale: 3\n    ports: ["$WEB_PORT:8080"]'),
+    ],
 )
 def scales_web(world: Attempt) -> Iterator[Verdict]:
     web = service(world, "web")
@@ -665,6 +642,48 @@ def separates_networks(world: Attempt) -> Verdict:
 
 # %compose --progress quiet down
 chapter.step("proxy requests", waits=[FOR_PROXY_TO_ANSWER.before_line("curl")])
+
+
+chapter.step("failing counter", waits=[FOR_WEB_SERVICE])
+
+
+# `web` answers `/visits` with the error 500. What is your guess?
+step = chapter.step(
+    "find the cause",
+    hint="Compare what the files ask for with what exists.",
+    mistakes={
+        "config": "The files are as you wrote them, which rules out two guesses. Test the third.",
+        "logs.* web": "`web` cannot resolve a name, but that fits all three guesses.",
+    },
+    right=["ps", "logs -t redis"],
+)
+
+
+def shows_stopped_redis(world: Attempt) -> bool:
+    """Return whether Redis has exited, has logged its end, or is missing from a whole listing."""
+    if re.search(r"(?i)redis.*exited", world.output):
+        return True
+    if "ready to exit" in world.output.rpartition("Ready to accept")[2]:
+        return True
+    return world.typed.strip() == "ps" and "web" in world.output and "redis" not in world.output
+
+
+@step.check(title="The output shows the cause", wrong=["config web", "logs web"])
+def shows_cause(world: Attempt) -> Verdict:
+    return expect(
+        shows_stopped_redis(world),
+        expected="evidence for one of the guesses",
+        found="nothing that decides",
+        hint="List all the project's containers. After the repair, first run the script again.",
+    )
+
+
+@step.outcome
+def _(world: Attempt) -> str | None:
+    return "the container of `redis` is not running" if shows_stopped_redis(world) else None
+
+
+chapter.step("repair", waits=[FOR_REDIS_SERVICE.before_line("wget")])
 
 
 step = chapter.step(
@@ -715,50 +734,6 @@ def keeps_file(world: Attempt) -> Verdict:
 # -- Part 09.4 ------------------------------------------------------------------------------------
 
 
-# Gap: MESSAGE: ____
-step = chapter.step(
-    "variable default", hint="The form is ${NAME:-DEFAULT}.", right=['"${GREETING-Hello}"']
-)
-
-
-@step.check(title="The file is valid", wrong=["${GREETING:Hello}"])
-def override_is_valid(world: Attempt) -> Verdict:
-    return expect_valid_file(world, "The form is `${NAME:-DEFAULT}`.")
-
-
-@step.check(
-    title="The greeting comes from .env", wrong=["${GREETING:+Hello}", "Hello", "Good evening"]
-)
-def reads_env_file(world: Attempt) -> Verdict:
-    with tempfile.NamedTemporaryFile("w") as variables:
-        print("GREETING=Ahoy", file=variables, flush=True)
-        web = service(world, "web", f"--env-file {shlex.quote(variables.name)}")
-    greeting = dig(web, "environment", "MESSAGE")
-    return expect(
-        greeting == "Ahoy",
-        expected="Ahoy, if the file says GREETING=Ahoy",
-        found=greeting or "no greeting",
-        hint="The value must be that of `GREETING` if it is set. `${NAME:-default}` does that.",
-    )
-
-
-@step.check(
-    title="Without .env, the greeting is Hello", wrong=["${GREETING}", "${GREETING:?Hello}"]
-)
-def has_default(world: Attempt) -> Verdict:
-    result = world.run("compose --env-file /dev/null config -q")
-    if result.exit_code:
-        return expect_output(result, hint="Add a default to the variable.")
-    greeting = dig(service(world, "web", "--env-file /dev/null"), "environment", "MESSAGE")
-    return expect_equal(
-        greeting, "Hello", hint="" if greeting else "Add a default to the variable."
-    )
-
-
-# !curl -sS localhost:{port}/visits
-chapter.step("greeting on the page", waits=[FOR_PROXY_TO_ANSWER.before_line("curl")])
-
-
 # Which of the two passwords does `docker inspect` show?
 step = chapter.step("visible password")
 
@@ -775,60 +750,13 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-chapter.step("failing counter", waits=[FOR_WEB_SERVICE])
-
-
-# `web` answers `/visits` with the error 500. What is your guess?
-step = chapter.step(
-    "find the cause",
-    hint="Compare what the files ask for with what exists.",
-    mistakes={
-        "config": "The files are as you wrote them, which rules out two guesses. Test the third.",
-        "logs.* web": "`web` cannot resolve a name, but that fits all three guesses.",
-    },
-    right=["ps", "logs -t redis"],
-)
-
-
-def shows_stopped_redis(world: Attempt) -> bool:
-    """Return whether Redis has exited, has logged its end, or is missing from a whole listing."""
-    if re.search(r"(?i)redis.*exited", world.output):
-        return True
-    if "ready to exit" in world.output.rpartition("Ready to accept")[2]:
-        return True
-    return world.typed.strip() == "ps" and "web" in world.output and "redis" not in world.output
-
-
-@step.check(title="The output shows the cause", wrong=["config web", "logs web"])
-def shows_cause(world: Attempt) -> Verdict:
-    return expect(
-        shows_stopped_redis(world),
-        expected="evidence for one of the guesses",
-        found="nothing that decides",
-        hint="List all the project's containers. After the repair, first run the script again.",
-    )
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    return "the container of `redis` is not running" if shows_stopped_redis(world) else None
-
-
-chapter.step("repair", waits=[FOR_REDIS_SERVICE.before_line("wget")])
-
-
-FOR_API = Wait("the proxy to answer", "curl -s localhost:{port}/api/visits", until=r"Visits: \d")
-chapter.step("front end", waits=[FOR_API.before_line("curl")])
-
-
-ALL_FILES = "-f compose.yaml -f compose.override.yaml -f front.yaml"
 CLOSE = "!echo GREETING=Closed > .env"
 
 step = chapter.step(
-    "Task 09.4",
-    hint="Where does the greeting come from, and what does it take for a container to get another "
+    "Task 09.4a",
+    hint="Where does the greeting come from, and how does a container get another "
     "one? `%compose config` shows what `up` would create.",
-    right=[f"!GREETING=Closed docker compose {ALL_FILES} up -d"],
+    right=["!GREETING=Closed docker compose up -d", f"{CLOSE}\n%compose up -d web"],
 )
 
 
@@ -837,7 +765,7 @@ def _(world: Attempt) -> None:
     os.environ.pop("GREETING", None)
     Path(".env").write_text("GREETING=Good evening\n", "utf-8")
     substitute("compose.override.yaml", "MESSAGE: .*", "MESSAGE: ${GREETING:-Hello}")
-    world.run(f"compose {ALL_FILES} up -d")
+    world.run("compose up -d")
 
 
 @step.check(
@@ -865,7 +793,7 @@ def replicas_are_closed(world: Attempt) -> Verdict:
     ],
 )
 def keeps_shared_files(world: Attempt) -> Verdict:
-    shared = ("compose.yaml", "compose.override.yaml", "front.yaml")
+    shared = ("compose.yaml", "compose.override.yaml")
     changed = [name for name in shared if "Closed" in Path(name).read_text("utf-8")]
     return expect(
         not changed,
@@ -875,158 +803,270 @@ def keeps_shared_files(world: Attempt) -> Verdict:
     )
 
 
-@step.check(
-    title="/api/visits answers with that greeting",
-    wait_s=10,
-    hint="Name all three files with `-f` again, or tell `up` to change only the service `web`.",
-    wrong=[f"{CLOSE}\n%compose up -d"],
+PRODUCTION = """\
+FROM node:26-slim
+COPY . /src
+RUN cd /src && npm ci && npm run build
+FROM nginx:1.31
+COPY --from=0 /src/dist/ /srv/front/
+COPY nginx.conf /etc/nginx/nginx.conf
+USER 1000:1000"""
+
+step = chapter.step(
+    "Task 09.4",
+    hint="You need two stages, as for the price server in chapter 05. The README has the commands "
+    "of the first, and the two paths of the second.",
+    mistakes={
+        r"(?im)^\s*COPY\s+(?!--)\S*dist": (
+            "`dist` exists only in the stage that compiled it. Name that stage with `--from`."
+        ),
+        r"(?is)\A(?!.*npm (ci|i|install)\b).*npm run": (
+            "The compiler is one of the packages, so install them first, with `npm ci`."
+        ),
+    },
+    right=[
+        PRODUCTION,
+        PRODUCTION.replace("npm run build", "node build.js").replace(
+            "COPY nginx.conf /etc/nginx/nginx.conf", "COPY --from=0 /src/nginx.conf /etc/nginx"
+        ),
+    ],
+    failing=[PRODUCTION.replace("--from=0 /src/", ""), PRODUCTION.replace("npm ci && ", "")],
 )
-def api_is_closed(world: Attempt) -> Verdict:
-    return expect_output(
-        world.run("curl -sSf -m 5 localhost:{port}/api/visits"),
-        "Closed",
-        hint="`up` made the whole project match the files that it read. Which did it not read?",
+
+
+def expect_answers(world: Attempt, image: str, url: str, hint: str) -> Verdict:
+    """Start an image, and request `url` in its network namespace."""
+    name = f"labkit-check-{secrets.token_hex(4)}"
+    request = f"docker run --rm --network container:{name} busybox:1.38-musl wget -T 5 -qO- {url}"
+
+    def answers() -> Verdict:
+        if not world.container(name).running:
+            log = world.logs(name)[-600:] or "it exited without a message"
+            return expect(False, expected="a server that runs", found=log, hint=hint, final=True)
+        result = world.run(request)
+        has_answered = "server returned" in result.output
+        return expect(
+            result.exit_code == 0,
+            expected=f"an answer at {url}",
+            found=result.output,
+            hint=hint,
+            final=has_answered,
+        )
+
+    try:
+        started = world.run(f"docker run -d --name {name} {image}")
+        return expect_output(started, hint=hint) and eventually(answers, 20)
+    finally:
+        world.read(f"docker rm -f {name}")
+
+
+def expect_user_1000(world: Attempt, image: str) -> Verdict:
+    user = (world.image(image)["Config"].get("User") or "root").partition(":")[0]
+    return expect_equal(f"user {user}", "user 1000", hint="Set `USER` in the last stage.")
+
+
+@step.check(
+    title="The image is based on nginx, and has no Node.js",
+    wrong=[PRODUCTION.partition("\nFROM nginx")[0]],
+)
+def has_no_node(world: Attempt) -> Verdict:
+    base = world.image("nginx:1.31")["RootFS"]["Layers"]
+    layers = dig(world.image("front:production"), "RootFS", "Layers", default=[])
+    return expect(
+        layers[: len(base)] == base,
+        expected="the layers of nginx:1.31 at the bottom",
+        found="the layers of another image",
+        hint="Compile in a first stage. The last `FROM` selects the base of the image.",
     )
+
+
+@step.check(
+    title="It has the front end's configuration",
+    wrong=[PRODUCTION.replace("/etc/nginx/nginx.conf", "/etc/nginx/conf.d/default.conf")],
+)
+def has_configuration(world: Attempt) -> Verdict:
+    result = world.run("docker run --rm --entrypoint cat front:production /etc/nginx/nginx.conf")
+    return expect(
+        "location /api/" in result.stdout,
+        expected="the file that leads `/api/` to `web`",
+        found="another /etc/nginx/nginx.conf",
+        hint="Copy `nginx.conf` to the path that the README names, in the last stage.",
+    )
+
+
+@step.check(title="It runs as user 1000", wrong=[PRODUCTION.removesuffix("USER 1000:1000")])
+def production_has_user(world: Attempt) -> Verdict:
+    return expect_user_1000(world, "front:production")
+
+
+@step.check(
+    title="It serves the compiled page, and only that",
+    wrong=[
+        PRODUCTION.replace("/src/dist/", "/src/src/"),
+        PRODUCTION.replace("/srv/front/", "/usr/share/nginx/html/"),
+        PRODUCTION + '\nCMD ["nginx"]',
+        PRODUCTION + "\nCOPY --from=0 /src/node_modules /srv/front/node_modules",
+    ],
+)
+def serves_compiled_page(world: Attempt) -> Iterator[Verdict]:
+    listing = world.run("docker run --rm --entrypoint ls front:production /srv/front")
+    yield expect_output(listing, hint="The README names the directory that nginx serves.")
+    yield expect_equal(
+        sorted(listing.stdout.split()),
+        ["index.html", "main.js"],
+        hint="`/srv/front` needs the contents of `dist`, the result of the build, and no more.",
+    )
+    hint = "The base image's own command starts nginx in the foreground, so you need no `CMD`."
+    yield expect_answers(world, "front:production", "127.0.0.1/main.js", hint)
+
+
+FOR_API = Wait("the proxy to answer", "curl -s localhost:{port}/api/visits", until=r"Visits: \d")
+chapter.step("front end", waits=[FOR_API.before_line("grep script")])
 
 
 # -- Part 09.5 ------------------------------------------------------------------------------------
 
 
-NODE_IMAGE = """\
+DEVELOPMENT = """\
 FROM node:26-slim
 COPY --chown=1000 . /app/
+RUN cd /app && npm ci
 WORKDIR /app/
 USER 1000:1000
-ENTRYPOINT ["node", "/app/server.js"]"""
+ENTRYPOINT ["node", "/app/build.js", "--dev"]"""
 
 step = chapter.step(
-    "node image",
-    hint="You need `FROM`, `WORKDIR`, `COPY --chown=1000`, `USER` and `CMD`, as in chapter 05.",
-    right=[NODE_IMAGE],
-)
-
-
-def uid_of_user_1000(world: Attempt) -> str:
-    """Return "1000", or "0" in a lab with one ID, where only the image's metadata tells more."""
-    return world.run("docker run --rm --user 1000 --entrypoint id hello-app -u").stdout.strip()
-
-
-@step.check(title="The image can be built", wrong=[NODE_IMAGE.replace(" . ", " app ")])
-def node_image_builds(world: Attempt) -> Verdict:
-    return expect_output(world.run("docker build -q -t hello-app app"))
-
-
-@step.check(
-    title="The files are in /app, and belong to user 1000",
-    wrong=[NODE_IMAGE.replace(" . ", " server.js "), NODE_IMAGE.replace(" --chown=1000", "")],
-)
-def has_files(world: Attempt) -> Iterator[Verdict]:
-    files = "/app/server.js /app/message.txt"
-    owners = world.run(f"docker run --rm --entrypoint stat hello-app -c %u {files}")
-    yield expect_output(owners, hint="Copy `.`, the whole build context.")
-    hint = "`COPY --chown=UID` sets the owner."
-    yield expect_equal(set(owners.stdout.split()), {uid_of_user_1000(world)}, hint=hint)
-    history = world.run("docker history --no-trunc hello-app").stdout
-    yield expect("chown" in history, expected="user 1000", found="root", hint=hint)
-
-
-@step.check(
-    title="A container runs node server.js in /app, with UID 1000",
-    wrong=[NODE_IMAGE.replace("USER 1000:1000\n", ""), NODE_IMAGE.replace('"', "'")],
-)
-def runs_server(world: Attempt) -> Iterator[Verdict]:
-    config = world.image("hello-app")["Config"]
-    command = (config.get("Entrypoint") or []) + (config.get("Cmd") or [])
-    words = [Path(word).name for word in " ".join(command).split()]
-    yield expect(
-        "node" in words and words[-1] == "server.js",
-        expected="node server.js",
-        found=" ".join(command),
-        hint="Use the exec form: a JSON list, with each word in double quotes.",
-    )
-    yield expect_equal(Path(config.get("WorkingDir") or "/"), Path("/app"), hint="Set `WORKDIR`.")
-    uid = world.run("docker run --rm --entrypoint node hello-app -p 'process.getuid()'")
-    hint = "The image needs Node.js, and the instruction `USER`."
-    yield expect_output(uid, uid_of_user_1000(world), hint=hint)
-    user = (config.get("User") or "root").partition(":")[0]
-    yield expect(user not in ("root", "0"), expected="user 1000", found="root", hint=hint)
-
-
-# %compose --progress quiet -f dev.yaml up -d --build
-chapter.step(
-    "development server",
-    waits=[
-        Wait("the server to answer", "curl -s localhost:{port}", until="version").before_line(
-            "curl"
+    "Task 09.5a",
+    hint="Begin like the first stage of your production image. Instead of compiling during the "
+    "build, start the README's command for development when the container starts.",
+    mistakes={
+        r"(?im)^\s*RUN.*--dev": (
+            "`RUN` starts the server during the build, which then never ends. Use `CMD`."
         )
+    },
+    right=[
+        DEVELOPMENT,
+        DEVELOPMENT.replace(" --chown=1000", "").replace("npm ci", "npm ci && chown -R 1000 ."),
     ],
 )
 
 
-# We change the text to `version 2` and run `up -d` again. The server returns …
+@step.check(
+    title="The source code is in /app, and belongs to user 1000",
+    wrong=[DEVELOPMENT.replace("/app", "/code"), DEVELOPMENT.replace(" --chown=1000", "")],
+)
+def has_source(world: Attempt) -> Iterator[Verdict]:
+    owner = world.run("docker run --rm --entrypoint stat front:dev -c %u /app/src/main.jsx")
+    yield expect_output(owner, hint="Copy `.`, the whole build context, to `/app`.")
+    # In a lab with one user ID, that is 0, and only the image's history tells more.
+    uid = world.read("docker run --rm --user 1000 --entrypoint id front:dev -u")
+    history = world.read("docker history --no-trunc front:dev")
+    yield expect(
+        owner.stdout.strip() == uid and "chown" in history,
+        expected="user 1000",
+        found="another owner",
+        hint="`COPY --chown=UID` sets the owner.",
+    )
+
+
+@step.check(title="It runs as user 1000", wrong=[DEVELOPMENT.replace("USER 1000:1000\n", "")])
+def development_has_user(world: Attempt) -> Verdict:
+    return expect_user_1000(world, "front:dev")
+
+
+@step.check(
+    title="The development server answers on port 3000",
+    wrong=[DEVELOPMENT.replace(" && npm ci", ""), DEVELOPMENT.replace(', "--dev"', "")],
+)
+def serves_for_development(world: Attempt) -> Verdict:
+    if world.run("docker run --rm --entrypoint ls front:dev /app/node_modules").exit_code:
+        hint = "The server needs its packages. Install them in `/app`, with `npm ci`."
+    else:
+        hint = "The container must run the README's command for development, in `/app`."
+    return expect_answers(world, "front:dev", "127.0.0.1:3000/main.js", hint)
+
+
+COMPILED_CODE = "curl -s localhost:{port}/main.js"
+chapter.step(
+    "development server",
+    waits=[Wait("the server to answer", COMPILED_CODE, until="Fresh").before_line("%lab open")],
+)
+
+
+# We change the heading, and run `up -d` again. The server returns …
 step = chapter.step("up without build")
 
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    page = re.search(r"^version [12]$", world.output, re.MULTILINE)
-    return page[0] if page and "Running" in world.output else None
+    heading = world.search(r"(?m)^Fresh (\w+)$")[1]
+    return {"bread": "version 1", "cake": "version 2"}.get(heading)
 
 
-# watcher = %compose -f dev.yaml watch --no-up > watch.log 2>&1 &
 chapter.step(
     "watch",
     waits=[
-        Wait("Compose Watch to start", "cat watch.log", until="Watch enabled").before_line("echo"),
-        Wait("the container to restart", "curl -s localhost:{port}", until="version 3").before_line(
-            "curl"
-        ),
+        Wait("Compose Watch to start", "cat watch.log", until="Watch enabled").before_line("sed"),
+        Wait("the edit to arrive", COMPILED_CODE, until="Fresh pizza").before_line("curl"),
     ],
 )
 
 
+RELEASE = "%compose -f compose.yaml -f production.yaml"
+
 step = chapter.step(
     "Task 09.5",
-    hint="See %compose up --help for the option that builds first. -f dev.yaml comes before up.",
+    hint="Which file gives `proxy` the production image? And when was that image built?",
+    right=[
+        f"{RELEASE} build proxy\n{RELEASE} up -d",
+        (
+            "%docker build -q -t front:production front\n"
+            "%compose -f compose.yaml -f compose.override.yaml -f production.yaml up -d"
+        ),
+    ],
+    failing=["%compose -f production.yaml up -d --build proxy web"],
     mistakes={
-        r"(?s)\A(?!.*\bup\b).*restart": "restart reuses the container and its old image.",
-        r"(?s)\A(?!.*dev\.yaml)": "Without -f dev.yaml, Compose uses compose.yaml.",
+        r"(?s)\A(?!.*compose\.yaml).*-f": (
+            "With `-f`, Compose reads only the files that you name. Name `compose.yaml` first."
+        )
     },
-    right=["%compose -f dev.yaml build\n%compose -f dev.yaml up -d"],
 )
+
+
+@step.check(
+    title="The image front:production contains the edit",
+    wrong=[f"{RELEASE} up -d", "%compose -f compose.yaml -f dev.yaml up -d --build"],
+)
+def image_has_edit(world: Attempt) -> Verdict:
+    heading = re.search("<h1>(.*)</h1>", Path("front/src/main.jsx").read_text("utf-8"))
+    code = world.run("docker run --rm --entrypoint cat front:production /srv/front/main.js").stdout
+    # The compiler writes other characters as escape sequences.
+    words = re.findall(r"[A-Za-z]+(?: [A-Za-z]+)*", heading[1] if heading else "")
+    return expect(
+        all(text in code for text in words),
+        expected="the heading of your front/src/main.jsx",
+        found="an older heading",
+        hint="`up` builds only an image that is missing. Add `--build`, with `production.yaml`.",
+    )
+
+
+@step.check(title="The service proxy runs that image", wrong=[f"{RELEASE} build proxy"])
+def runs_new_image(world: Attempt) -> Iterator[Verdict]:
+    container = world.container("counter-proxy-1")
+    yield expect(
+        container.details["Image"] == world.image("front:production")["Id"],
+        expected="the new front:production",
+        found=f"another image, which was named {container.image}",
+        hint="`build` only creates the image. `up` with `production.yaml` replaces the container.",
+    )
+    yield expect_equal(container.state, "running")
 
 
 @step.undo
 def _(world: Attempt) -> None:
-    world.run("compose down -v")
-    substitute("app/message.txt", r"version \d", "version 1")
-    world.run("compose -f dev.yaml up -d --build")
-    substitute("app/message.txt", r"version \d", "version 3")
-
-
-@step.check(
-    title="The image hello-app contains the edit",
-    wrong=["%compose -f dev.yaml up -d", "%compose -f dev.yaml restart", "%compose build"],
-)
-def image_has_edit(world: Attempt) -> Verdict:
-    world.image("hello-app")
-    copy = world.run("docker run --rm --entrypoint cat hello-app /app/message.txt").stdout
-    is_current = copy.strip() == Path("app/message.txt").read_text("utf-8").strip()
-    return expect(
-        is_current,
-        expected="your current app/message.txt",
-        found="the version below",
-        hint="See `%compose up --help` for the option that builds first. `-f dev.yaml` comes "
-        "before `up`.",
-    )
-
-
-@step.check(title="The container runs the new image", wrong=["%compose -f dev.yaml build"])
-def runs_new_image(world: Attempt) -> Iterator[Verdict]:
-    container = world.container("hello-app-1")
-    yield expect_equal(
-        container.details["Image"][:19],
-        world.image("hello-app")["Id"][:19],
-        hint="`build` only creates the image. `up` recreates the container from it.",
-    )
-    yield expect_equal(container.state, "running")
+    # The next attempt needs the image from before the edit, and the development container.
+    with tempfile.TemporaryDirectory() as context:
+        shutil.copytree("front", context, dirs_exist_ok=True)
+        shutil.copy(SAMPLES / "front/src/main.jsx", Path(context, "src"))
+        world.run(f'docker build -q -t front:production "{context}"')
+    world.run("compose -f compose.yaml -f dev.yaml up -d")

@@ -9,6 +9,7 @@ counted in words, so that a manifest takes equally long in block style and in fl
 """
 
 import argparse
+import difflib
 import json
 import math
 import re
@@ -27,6 +28,7 @@ from labkit.records.course.exercise_source import read_exercise_notebook, solved
 from labkit.records.course.files import chapter_document, chapter_path
 from labkit.records.course.markup import is_on_route, source_of
 from labkit.records.course.notebook_file import read_notebook
+from labkit.records.course.writefile_cell import parse_writefile
 
 from . import incidents
 
@@ -85,6 +87,11 @@ class Estimate:
         self.waiting_s += CELL_S + WAIT_S * len(SLOW_COMMAND.findall(f"{given}\n{typed}"))
 
 
+def added_lines(old, new):
+    changes = difflib.ndiff(old.splitlines(), new.splitlines())
+    return "\n".join(line[2:] for line in changes if line.startswith("+ "))
+
+
 def part_estimates(lesson):
     """Return each part's estimate. The opening counts for the first, the summary for the last."""
     estimates, part = defaultdict(Estimate), 1
@@ -94,9 +101,15 @@ def part_estimates(lesson):
                 if heading := re.match(r"## (\d+)\. ", text):
                     part = int(heading[1])
                 estimates[part].add_prose(text)
+    files = {}
     for step in lesson.steps:
         estimate = estimates[step.part]
-        estimate.add_code(step.shown, step.gap.text if step.gap else "")
+        typed = step.gap.text if step.gap else ""
+        if (written := parse_writefile(step.source)) and not written.appends:
+            if step.edited_file:  # the answer shows the whole file, but the learner only edits it
+                typed = f"{written.command}\n{added_lines(files[written.name], written.body)}"
+            files[written.name] = written.body
+        estimate.add_code(step.shown, typed)
         estimate.waiting_s += WAIT_S * len(step.waits)
         if step.gap:
             estimate.typing_s += ANSWER_S

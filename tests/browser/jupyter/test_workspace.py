@@ -63,7 +63,7 @@ def test_a_chapter_is_solved_in_the_editor_put_away_and_restored(course, browser
         student.click("done 09")
         student.wait_for_notebook(CHAPTER)
         student.run('learn."09.2')
-        student.select("compose.yaml\n____")
+        student.select("# Task 09.2a")
         page.locator(".jp-mod-active .cm-line", has_text="____").click()
         assert page.evaluate("String(getSelection())") == "____"
         student.click("Terminal")

@@ -35,18 +35,18 @@ def test_an_earlier_part_borrows_its_port_and_returns_it(tmp_path):
             output = notebook.jump_to(steps["shared network"].id, typed="--net app")
             assert "Not judged: another program on this machine holds port" in output
         solve("shared network")
-        notebook.jump_to(next(s.id for s in steps.values() if s.source.startswith("volume =")))
+        notebook.jump_to(steps["replace by hand"].id)
         assert "Part 1 of 5 is finished" in solve("task 09.1")
         notebook.run(parts[1].id)
-        assert "Not yet" in notebook.run(steps["first file"].id, typed="servces: {}")
-        assert f"not solved yet: {steps['first file'].title}" in notebook.run(steps["first up"].id)
-        solve("first file")
+        assert "Not yet" in notebook.run(steps["task 09.2a"].id, typed="servces: {}")
+        assert f"not solved yet: {steps['task 09.2a'].title}" in notebook.run(steps["first up"].id)
+        solve("task 09.2a")
         assert "Visits" in notebook.run(steps["first up"].id)
         assert "Correct." in solve("task 09.1")
         output = notebook.run(steps["shared network"].id, typed="--network bridge")
         assert "Hint: `web` must join the same network" in output
         assert "Correct." in solve("shared network")
-        output = notebook.jump_to(steps["environment"].id, typed=steps["environment"].gap.text)
+        output = notebook.jump_to(steps["task 09.2b"].id, typed=steps["task 09.2b"].gap.text)
         assert "counter-web-1 runs again" in output
         assert "Visits" in notebook.add("%lab until Visits -- curl -s localhost:{port}/visits")
 

@@ -49,8 +49,8 @@ def test_a_gap_in_a_file_is_named_with_that_file():
 
 
 def test_a_gap_can_be_named_by_the_requirement_that_is_not_met():
-    [step] = [step for step in load_lesson("09").steps if step.name == "first file"]
-    assert step.title_with("web has a port") == "the step “web has a port” in `compose.yaml`"
+    [step] = [step for step in load_lesson("25").steps if step.name == "first dockerfile"]
+    assert step.title_with("it has make") == "the step “it has make” in `bookings/Dockerfile`"
 
 
 def test_a_gap_is_named_by_its_goal():
