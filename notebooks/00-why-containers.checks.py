@@ -1,6 +1,7 @@
 """The requirements, waits and outcomes of chapter 00, and the answers that test them."""
 
 import re
+import secrets
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -9,6 +10,7 @@ from labkit.checks import (
     Chapter,
     Verdict,
     Wait,
+    eventually,
     expect,
     expect_equal,
     expect_in,
@@ -19,6 +21,7 @@ from labkit.checks import (
 chapter = Chapter()
 chapter.retire("97c2e0f1")
 chapter.retire("baae1668")
+chapter.retire("8f51cdec 9fc0a2a9 b52bbe5b")
 
 FOR_APPLICATION_TO_START = Wait(
     "the application to start",
@@ -60,21 +63,6 @@ def _(world: Attempt) -> str | None:
     if "No module named 'flask'" in world.output:
         return "it stops with an error"
     return None
-
-
-# %docker run -d --name files -p 8000 python:slim python -m http.server
-CONNECT = "import socket; socket.create_connection(('127.0.0.1', 8000)); print('ready')"
-chapter.step(
-    "file server",
-    waits=[
-        Wait(
-            "the server to start",
-            f'docker exec files python -c "{CONNECT}"',
-            until="^ready$",
-            container="files",
-        ).before_line("%lab open")
-    ],
-)
 
 
 # %docker run -d --name hello -p 5000 -v .:/app --init python:slim sh /app/start.sh
@@ -153,24 +141,7 @@ def has_stopped(world: Attempt) -> Verdict:
 # -- Part 00.2 ------------------------------------------------------------------------------------
 
 
-# Gap: RUN ____
-step = chapter.step(
-    "first image",
-    hint="The script `start.sh` of part 1 has the command.",
-    right=["python -m pip install Flask"],
-)
-
-
-@step.check(title="the image has Flask", wrong=["echo flask"])
-def has_flask(world: Attempt) -> Verdict:
-    return expect_output(
-        world.run('docker run --rm hello:1 python -c "import flask"'),
-        hint="Use the command that installed Flask in the container of part 1.",
-    )
-
-
-# You start the image on `colleague`, without your folder and without installing anything. What …
-step = chapter.step(
+chapter.step(
     "colleague runs image",
     waits=[
         Wait(
@@ -180,16 +151,6 @@ step = chapter.step(
         ).before_line("logs hello")
     ],
 )
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    evidence = {
-        "Running on": "the application starts",
-        "No module named": "Flask is missing",
-        "No such file": "`app.py` is missing",
-    }
-    return next((choice for text, choice in evidence.items() if text in world.output), None)
 
 
 chapter.step(
@@ -224,6 +185,80 @@ def shows_error(world: Attempt) -> Verdict:
 @step.outcome
 def _(world: Attempt) -> str | None:
     return "a file is not in the image" if MISSING_PAGE in world.output else None
+
+
+WITH_FLASK = "FROM python:slim\nRUN pip install flask\n"
+START = '\nCMD ["python", "/app/app.py"]'
+
+step = chapter.step(
+    "Task 00.2a",
+    hint="List what the application needs: Python, Flask, its files and a command. The table at "
+    "the start of this part has an instruction for each.",
+    mistakes={
+        r"(?im)^COPY\s+(\./)?update": "`COPY` already reads from `update`. Leave out that name.",
+        r"(?im)^RUN\s+python.*app\.py": (
+            "`RUN` starts the server during the build, which then never ends. Use `CMD`."
+        ),
+    },
+    right=[
+        "FROM hello:1\nCOPY . /app/",
+        WITH_FLASK + "WORKDIR /app\nCOPY app.py .\nCOPY page.html .\nCMD python app.py",
+    ],
+    failing=[WITH_FLASK + "COPY update /app/" + START],
+)
+
+
+@step.check(title="the image has Flask", wrong=["FROM python:slim\nCOPY . /app/" + START])
+def has_flask(world: Attempt) -> Verdict:
+    return expect_output(
+        world.run('docker run --rm --entrypoint python hello:3 -c "import flask"'),
+        hint="Begin with an image that has Python, and install Flask with `RUN`.",
+    )
+
+
+@step.check(
+    title="it has the page, where `app.py` looks for it",
+    wrong=[WITH_FLASK + "COPY app.py /app/" + START, WITH_FLASK + "COPY . /code/" + START],
+)
+def has_page(world: Attempt) -> Verdict:
+    return expect_output(
+        world.run("docker run --rm --entrypoint cat hello:3 /app/page.html"),
+        hint="`COPY FILE /app/` copies one file into `/app`, and `COPY . /app/` the whole folder.",
+    )
+
+
+@step.check(
+    title="a container of it shows that page",
+    wrong=[WITH_FLASK + "COPY . /app/", "FROM hello:1\nCOPY page.html /app/"],
+)
+def shows_page(world: Attempt) -> Verdict:
+    name = f"labkit-check-{secrets.token_hex(4)}"
+    request = "import urllib.request as u; print(u.urlopen('http://127.0.0.1:5000').read())"
+
+    def answers() -> Verdict:
+        if not world.container(name).running:
+            return expect(
+                False,
+                expected="a server that runs",
+                found=world.logs(name) or "the container ended without a message",
+                hint="`CMD` must start `app.py`, at the path to which you copied it.",
+                final=True,
+            )
+        page = world.run(f'docker exec {name} python -c "{request}"')
+        return expect(
+            "Version 2" in page.stdout,
+            expected="Version 2",
+            found="another page" if page.exit_code == 0 else "no answer",
+            hint="The image also needs the new `app.py`, from the folder `update`.",
+            final=page.exit_code == 0,
+        )
+
+    try:
+        started = world.run(f"docker run -d --name {name} hello:3")
+        hint = "In `CMD`, write each word in double quotes of its own."
+        return expect_output(started, hint=hint) and eventually(answers, 30)
+    finally:
+        world.read(f"docker rm -f {name}")
 
 
 chapter.step(
