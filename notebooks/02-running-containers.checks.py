@@ -1,7 +1,9 @@
 """The requirements, waits and outcomes of chapter 02, and the answers that test them."""
 
 import re
+import secrets
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -10,6 +12,7 @@ from labkit.checks import (
     Chapter,
     Verdict,
     Wait,
+    eventually,
     expect,
     expect_equal,
     expect_image,
@@ -26,6 +29,7 @@ chapter.retire("c801b59e 95a18c32 b48abcfe 21efaacb 60f9a052")
 chapter.retire("2b887097 3abf0aa8 3d7e36fd 91180a6d ca8c9891")
 chapter.retire("2dfbd1fb")
 chapter.retire("81f26716")
+chapter.retire("09d8d819 15da34ec c96b4f2e")
 
 
 def state_of(world: Attempt, name: str) -> str:
@@ -316,6 +320,63 @@ def _(world: Attempt) -> str | None:
     return "it does not receive the signal" if BOTH_SCRIPTS.search(world.output) else None
 
 
+SEND = "sh /mail/send.sh"
+
+step = chapter.step(
+    "Task 02.3a",
+    hint="Docker signals only PID 1. When the script has logged its line, which program should "
+    "have that PID?",
+    mistakes={
+        r"docker\s+exec": "The script runs inside the container. Use the shell's own `exec`.",
+        r"exec\s+\S*send\.sh": "`send.sh` is not executable by itself, so let `sh` run it.",
+        r"(?s)\bexec\b.*\becho\b": "Nothing runs after `exec`, because the shell is then gone.",
+    },
+    right=[
+        "#!/bin/sh\nset -e\nprintf 'starting\\n' >&2\ncd /mail\nexec /bin/sh send.sh",
+        f"echo starting\n{SEND} &\ntrap 'kill $!; wait' TERM\nwait",
+    ],
+)
+
+
+def log_of_one_run(world: Attempt) -> list[str]:
+    """Run the learner's start script, stop it when it is ready, and return its log."""
+    name = f"labkit-check-{secrets.token_hex(4)}"
+
+    def is_ready() -> Verdict:
+        has_ended, log = not world.container(name).running, world.logs(name)
+        return expect("ready" in log, expected="ready", found=log, final=has_ended)
+
+    try:
+        world.read(f"docker run -d --name {name} -v ./mail:/mail:ro alpine sh /mail/start-2.sh")
+        eventually(is_ready, 10)
+        world.read(f"docker stop -t 3 {name}")
+        return world.logs(name).splitlines()
+    finally:
+        world.read(f"docker rm -f {name}")
+
+
+@step.check(
+    title="it logs `starting`, and runs `send.sh`",
+    wrong=[f"exec {SEND}\necho starting", "echo starting\nexec /mail/send.sh"],
+)
+def starts_mailer(world: Attempt) -> Iterator[Verdict]:
+    log = log_of_one_run(world)
+    yield expect_in("starting", log, hint="Print that word first, for example with `echo`.")
+    yield expect_in("ready", log, hint=f"`{SEND}` runs the program. Keep it in the foreground.")
+
+
+@step.check(
+    title="`send.sh` saves its queue when the container is stopped",
+    wrong=[f"echo starting\n{SEND}\nexit", f"echo starting\n{SEND} &\nexec sleep 1d"],
+)
+def saves_queue(world: Attempt) -> Verdict:
+    if "&" in Path("mail/start-2.sh").read_text("utf-8", errors="replace").replace(">&", ""):
+        hint = "A program in the background is not PID 1, so Docker does not signal it."
+    else:
+        hint = "The shell is still PID 1, and does not pass the signal on. Replace it."
+    return expect_in("queue saved", log_of_one_run(world), hint=hint)
+
+
 chapter.step(
     "stop repaired mailer",
     waits=[
@@ -342,57 +403,59 @@ def _(world: Attempt) -> str | None:
     )
 
 
-FOR_TILL = Wait(
-    "`till`'s signal handlers",
-    "docker logs --since $(docker inspect -f {{.State.StartedAt}} till) till",
+FOR_CHECKOUT = Wait(
+    "`checkout`'s signal handlers",
+    "docker logs --since $(docker inspect -f {{.State.StartedAt}} checkout) checkout",
     until="ready",
-    container="till",
+    container="checkout",
 )
-chapter.step("start till", waits=[FOR_TILL.after_cell()])
+chapter.step("start checkout", waits=[FOR_CHECKOUT.after_cell()])
 
-TILL = (
+CHECKOUT = (
     'orders="$RANDOM $RANDOM"; trap "exit 1" TERM; trap "echo $orders > /tmp/orders; exit 0" QUIT; '
     "echo ready; while true; do sleep 1d & wait; done"
 )
-QUIT = "%docker kill --signal QUIT till\n%docker wait till"
+QUIT = "%docker kill --signal QUIT checkout\n%docker wait checkout"
 
 step = chapter.step(
     "Task 02.3",
     hint="Read the two `trap` commands. What does each signal do to the orders?",
     mistakes={
-        r"stop\s+till": "`docker stop` sends SIGTERM. Read what this program does on that signal.",
+        r"stop\s+checkout": "`docker stop` sends SIGTERM. What does this program do then?",
         r"docker\s+exec.*\bcat\b": "`exec` needs a running container. `docker cp` does not.",
     },
     undo=["rm -f orders"],
-    right=[f"{QUIT}\n%docker container cp till:/tmp/orders ."],
+    right=[f"{QUIT}\n%docker container cp checkout:/tmp/orders ."],
     failing=[
-        "%docker stop till\n%docker cp till:/tmp/orders orders",
-        f"{QUIT}\n%docker exec till cat /tmp/orders > orders",
+        "%docker stop checkout\n%docker cp checkout:/tmp/orders orders",
+        f"{QUIT}\n%docker exec checkout cat /tmp/orders > orders",
     ],
 )
 
 
 @step.undo
 def _(world: Attempt) -> str | None:
-    if state_of(world, "till") == "running" and world.logs("till").count("ready") == 1:
+    if state_of(world, "checkout") == "running" and world.logs("checkout").count("ready") == 1:
         return None
-    world.run("docker rm -f till")
-    world.read(f"docker run -d --name till alpine sh -c '{TILL}'")
-    world.read("lab until ready -- docker logs till")
-    return "`till` is a new container, and runs."
+    world.run("docker rm -f checkout")
+    world.read(f"docker run -d --name checkout alpine sh -c '{CHECKOUT}'")
+    world.read("lab until ready -- docker logs checkout")
+    return "`checkout` is a new container, and runs."
 
 
 def saved_orders(world: Attempt) -> str:
-    """Return the orders in the writable layer of `till`, or "" if it has saved none."""
+    """Return the orders in the writable layer of `checkout`, or "" if it has saved none."""
     with TemporaryDirectory() as directory:
         copy = Path(directory, "orders")
-        world.run(f'docker cp till:/tmp/orders "{copy}"')
+        world.run(f'docker cp checkout:/tmp/orders "{copy}"')
         return copy.read_text("utf-8").strip() if copy.exists() else ""
 
 
-@step.check(title="`till` has ended, and still exists", wait_s=3, wrong=["%docker rm -f till"])
+@step.check(
+    title="`checkout` has ended, and still exists", wait_s=3, wrong=["%docker rm -f checkout"]
+)
 def has_ended(world: Attempt) -> Verdict:
-    state = state_of(world, "till")
+    state = state_of(world, "checkout")
     return expect(
         state == "exited",
         expected="exited",
@@ -406,12 +469,12 @@ def has_ended(world: Attempt) -> Verdict:
     title="it saved the orders that it had in memory",
     hint="`docker kill` and `docker stop` can send any signal, with `--signal`.",
     wrong=[
-        "%docker stop till",
-        "%docker restart till\n%lab until --count 2 ready -- docker logs till\n" + QUIT,
+        "%docker stop checkout",
+        "%docker restart checkout\n%lab until --count 2 ready -- docker logs checkout\n" + QUIT,
     ],
 )
 def has_saved(world: Attempt) -> Verdict:
-    has_started_once = world.logs("till").count("ready") == 1
+    has_started_once = world.logs("checkout").count("ready") == 1
     return expect(
         has_started_once and saved_orders(world),
         expected="the first orders in /tmp/orders",
@@ -423,7 +486,7 @@ def has_saved(world: Attempt) -> Verdict:
 @step.check(
     title="your file `orders` has them",
     hint="`docker cp` also works on a stopped container.",
-    wrong=[QUIT, f"{QUIT}\n%docker logs till > orders"],
+    wrong=[QUIT, f"{QUIT}\n%docker logs checkout > orders"],
 )
 def has_copy(world: Attempt) -> Verdict:
     copy = Path("orders")

@@ -2,6 +2,7 @@
 
 import tomllib
 from pathlib import Path
+from string import ascii_lowercase
 
 import pytest
 
@@ -50,6 +51,6 @@ def test_a_task_tells_right_answers_from_wrong_ones(task, tmp_path):
     with temporary_lab() as paths:
         learner = Inventor(paths, copy_course(tmp_path).folder / "notebooks", chapter, task=task)
         learner.log = print
-        problems = learner.walk(int(part))
+        problems = learner.walk(int(part.rstrip(ascii_lowercase)))
     assert learner.verdicts == ANSWERS[task]
     assert not problems
