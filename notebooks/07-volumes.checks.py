@@ -1,8 +1,12 @@
 """The requirements, waits and outcomes of chapter 07, and the answers that test them."""
 
 import re
+import secrets
+import tarfile
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
+from posixpath import normpath
 from typing import Any
 
 from labkit.checks import (
@@ -49,29 +53,7 @@ def describe(mounts: dict[str, Any]) -> list[str]:
 # -- Part 07.1 ------------------------------------------------------------------------------------
 
 
-# Gap: %docker exec shop cat /data/orders.txt
-step = chapter.step(
-    "read orders",
-    hint="Run `cat` as an additional process in the container, like `wget` in the line above.",
-    mistakes={
-        r"docker\s+run": (
-            "`run` creates a new container, which does not have the files of `shop`."
-        ),
-        "logs": "The log has only what the main process printed. The order is in a file.",
-    },
-    waits=[FOR_SHOP.before_line("--post-data")],
-    right=["%docker container exec -w /data shop tail orders.txt"],
-    failing=["%docker run --rm busybox cat /data/orders.txt"],
-)
-
-
-@step.check(title="the orders are printed", wrong=["%docker logs shop"])
-def prints_orders(world: Attempt) -> Verdict:
-    return expect_in(
-        "bread",
-        world.output.splitlines(),
-        hint="`cat FILE` prints a file. It must run in the container `shop`.",
-    )
+chapter.step("read orders", waits=[FOR_SHOP.before_line("--post-data")])
 
 
 # Gap: %docker run -d --name shop -v ____ shop:1
@@ -316,25 +298,88 @@ def has_tmpfs(world: Attempt) -> Verdict:
 # -- Part 07.3 ------------------------------------------------------------------------------------
 
 
-# Gap: %docker run --rm ____ -v ./backup:/backup busybox tar cvf /backup/feed.tar -C /out .
+BACKUP = "docker run --rm -v $1:/in -v ./backup:/out busybox:1.38 tar cf /out/$1.tar -C /in ."
+
 step = chapter.step(
-    "backup",
+    "Task 07.3a",
     undo=["rm -f backup/feed.tar"],
-    hint="The cell above shows which volume `writer` has at `/out`.",
+    hint="One `docker run` is enough. Which two mounts does `tar` need, and at which paths does "
+    "it see them?",
     mistakes={
-        "writer:/": "`writer` is a container. This created a new, empty volume of that name."
+        r"%docker": "`%docker` works only in a notebook. In a script, write `docker`.",
+        r"-v\s+backup:": "Without `./`, `backup` is the name of a volume, and not your directory.",
     },
-    right=["--volumes-from writer", "--mount source=feed,target=/out"],
-    failing=["-v feed:/in"],
+    right=[
+        'docker run --rm --mount "src=$1,dst=/v" -w /v busybox:1.38 tar c . > "backup/$1.tar"',
+        """
+        set -e
+        id=$(docker create -v "$1:/data" busybox:1.38)
+        docker cp "$id:/data/." - > "backup/$1.tar"
+        docker rm "$id"
+        """,
+    ],
+    failing=["%" + BACKUP],
 )
 
 
-@step.check(title="the archive contains the volume's file", wrong=["-v writer:/out"])
-def archives_log(world: Attempt) -> Verdict:
-    return expect_in(
-        "./log",
-        world.output,
-        hint="The temporary container needs the volume of `writer` at `/out`.",
+def try_backup(world: Attempt) -> tuple[list[str] | None, list[str]]:
+    """Back up a new volume with the learner's script.
+
+    Return the files in the archive, or None if there is none, and the containers that remain.
+    """
+    volume = f"labkit-check-{secrets.token_hex(4)}"
+    archive, files = Path("backup", f"{volume}.tar"), None
+    world.read(f"docker run --rm -v {volume}:/v busybox:1.38 touch /v/order /v/.hidden")
+    try:
+        world.run(f"sh backup.sh {volume}")
+        with suppress(OSError, tarfile.TarError), tarfile.open(archive) as content:
+            files = sorted(normpath(member.name) for member in content if member.isfile())
+    finally:
+        containers = world.read(f"docker ps -aq --filter volume={volume}").split()
+        for container in containers:
+            world.read(f"docker rm -f {container}")
+        world.read(f"docker volume rm {volume}")
+        archive.unlink(missing_ok=True)
+    return files, containers
+
+
+@step.check(
+    title="for any volume, it writes `backup/NAME.tar`",
+    wrong=[BACKUP.replace("$1", "feed"), BACKUP.replace("./backup", "backup")],
+)
+def writes_archive(world: Attempt) -> Verdict:
+    if re.search(r"\$\{?1", Path("backup.sh").read_text("utf-8", errors="replace")):
+        hint = "Mount `./backup`, and let `tar` write `$1.tar` below that mount point."
+    else:
+        hint = "Write `$1` for the name of the volume, and in the name of the archive."
+    return expect(
+        try_backup(world)[0] is not None,
+        expected="an archive with the name of a new volume",
+        found="no such archive in `backup`",
+        hint=hint,
+    )
+
+
+@step.check(
+    title="the archive has the volume's files",
+    wrong=[BACKUP.replace("-v $1:", "-v feed:"), BACKUP.replace("-C /in .", "/in")],
+)
+def archives_files(world: Attempt) -> Verdict:
+    files = try_backup(world)[0] or []
+    if any(name.endswith("/order") for name in files):
+        hint = "The paths include the mount point, so a restore would add a directory. Use `-C`."
+    else:
+        hint = "Mount the volume `$1`, and pack `.` in that directory. `*` omits hidden files."
+    return expect_equal(files, [".hidden", "order"], hint=hint)
+
+
+@step.check(title="it leaves no container behind", wrong=[BACKUP.replace("--rm ", "")])
+def leaves_no_container(world: Attempt) -> Verdict:
+    return expect(
+        not try_backup(world)[1],
+        expected="no container that uses the volume",
+        found="one more after each backup",
+        hint="`--rm` removes a container when its command has ended.",
     )
 
 
@@ -355,31 +400,6 @@ def _(world: Attempt) -> str | None:
         ),
         None,
     )
-
-
-# Gap: %docker run --rm -v private:/data busybox ____
-step = chapter.step(
-    "chown volume",
-    hint="`chown` takes the user ID, and the path of the volume in the container.",
-    mistakes={
-        "chmod": "`chmod` changes the permission bits, not the owner.",
-        "chgrp": "`chgrp` changes only the group.",
-    },
-    undo=[
-        (
-            "docker run --rm -v private:/data busybox:1.38 sh -c 'rm -f /data/mine; chown 0:0 "
-            "/data; chmod 755 /data'"
-        )
-    ],
-    right=["chown -R 1000 /data/"],
-    failing=["chgrp 1000 /data"],
-)
-
-
-@step.check(title="user 1000 owns the directory", wrong=["chmod 777 /data"])
-def has_owner(world: Attempt) -> Verdict:
-    owner = world.read("docker run --rm -v private:/data busybox:1.38 stat -c %u /data")
-    return expect_equal(f"user {owner}", "user 1000", hint="`chown USER PATH` changes the owner.")
 
 
 COPY = "%docker run --rm -v orders:/from -v trial:/data shop:1 cp /from/orders.txt /data"
