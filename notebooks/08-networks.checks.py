@@ -10,7 +10,6 @@ from labkit.checks import (
     Chapter,
     Verdict,
     Wait,
-    dig,
     expect,
     expect_command,
     expect_equal,
@@ -28,6 +27,7 @@ chapter.retire("1fa6cde8 5d82881f 873074a2")
 chapter.retire("6bffdd0d bd739f6c ccff1add")
 chapter.retire("03ebf34f 23ed5a33 91a2a327 4f1ddebc")
 chapter.retire("ba5fdfb0")
+chapter.retire("3e7a968f 4b54cf85 74777fed 8e4f788d")
 
 FOR_DB_TO_ANSWER = Wait(
     "`db` to answer",
@@ -89,29 +89,6 @@ def _(world: Attempt) -> str | None:
         ),
         None,
     )
-
-
-# Gap: %docker ____
-step = chapter.step(
-    "connect network",
-    hint="`web` must join `app` too: names resolve only within a network.",
-    mistakes={
-        "web app": "The network comes first, then the container.",
-        "shop": "`shop:1` is the image. The network is named `app`.",
-    },
-    undo=removal_of("app"),
-    right=["network connect --alias client app web"],
-    failing=["network connect web app", "network connect shop web"],
-)
-
-
-@step.check(title="`web` reaches `db` by name", wrong=["network connect app cache"])
-def reaches_db(world: Attempt) -> Iterator[Verdict]:
-    yield expect_in(
-        "app", list(networks_of(world, "web")), hint="Both containers must be on the new network."
-    )
-    if world.typed:  # in a terminal, the cell's request was not sent
-        yield expect_in("order 1", world.output)
 
 
 step = chapter.step(
@@ -230,34 +207,87 @@ def still_reaches_db(world: Attempt) -> Verdict:
 # -- Part 08.3 ------------------------------------------------------------------------------------
 
 
-# `intruder` requests the orders from `db`. What does it get?
-step = chapter.step("intruder")
+chapter.step("one network", waits=[FOR_DB_TO_ANSWER.after_cell()])
+
+BACK = "docker network create --internal back\ndocker network connect back db\n"
+JOIN, LEAVE = "docker network connect back api\n", "docker network disconnect front db\n"
+
+step = chapter.step(
+    "Task 08.3a",
+    hint="Two containers can talk only if they share a network. Draw the three containers, and "
+    "the networks that each of them needs.",
+    mistakes={
+        "%docker": "`%docker` works only in a notebook. In a script, write `docker`.",
+        r"connect\s+(web|api|db)\b": "The network comes first, then the container.",
+    },
+    undo=[
+        *(f"docker network disconnect -f back {name}" for name in ("web", "api", "db")),
+        "docker network rm back",
+        *(f"docker network connect front {name}" for name in ("web", "api", "db")),
+    ],
+    right=[
+        LEAVE + BACK + JOIN,
+        """
+        set -e
+        docker network create --driver bridge --internal=true back
+        for name in db api; do docker network connect back "$name"; done
+        docker network disconnect --force front db
+        """,
+    ],
+    failing=[f"{BACK}{LEAVE}%{JOIN}", f"{BACK}{LEAVE}docker network connect api back"],
+)
 
 
-@step.outcome
-def _(world: Attempt) -> str | None:
-    return next(
-        (choice for text, choice in {"order 1": "the orders"}.items() if text in world.output), None
+def shared_networks(world: Attempt, one: str, other: str) -> list[str]:
+    return sorted(networks_of(world, one).keys() & networks_of(world, other).keys())
+
+
+@step.check(
+    title="`web` cannot reach `db`",
+    wrong=[BACK + JOIN, BACK + JOIN + LEAVE + "docker network connect back web"],
+)
+def separates_web_and_db(world: Attempt) -> Verdict:
+    shared = shared_networks(world, "web", "db")
+    if "front" in shared:
+        hint = "`connect` adds a network, and keeps the earlier ones. Disconnect `db` from `front`."
+    else:
+        hint = "`web` needs only `api`, so keep it off the database's network."
+    return expect(not shared, expected="no shared network", found=", ".join(shared), hint=hint)
+
+
+@step.check(title="`api` reaches `db` by name, on `back`", wait_s=5, wrong=[BACK + LEAVE])
+def api_reaches_db(world: Attempt) -> Verdict:
+    shared = shared_networks(world, "api", "db")
+    return expect(
+        "back" in shared,
+        expected="both on `back`",
+        found=", ".join(shared) or "no shared network",
+        hint="Both containers must be on the new network. A container can be on several.",
+        final=True,
+    ) and expect_output(world.run("docker exec api wget -T 2 -qO- http://db:8080"))
+
+
+@step.check(
+    title="`web` still reaches `api`, on `front`",
+    wrong=[BACK + JOIN + LEAVE + "docker network disconnect front api"],
+)
+def web_reaches_api(world: Attempt) -> Verdict:
+    return expect_in(
+        "front", shared_networks(world, "web", "api"), hint="Both must stay on `front`."
     )
 
 
-# %docker run -d --name web --network front busybox sleep 1d
-chapter.step("two networks", waits=[FOR_DB_TO_ANSWER])
-
-
-# `web` cannot resolve `db`, so it pings the database's IP address. Does it get a reply?
-step = chapter.step("ping across networks")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    return next(
-        (
-            choice
-            for text, choice in {"bytes from": "yes", "100% packet loss": "no"}.items()
-            if text in world.output
-        ),
-        None,
+@step.check(
+    title="`db` cannot reach the internet", wrong=[BACK.replace("--internal ", "") + JOIN + LEAVE]
+)
+def db_is_internal(world: Attempt) -> Verdict:
+    networks = networks_of(world, "db")
+    outward = [name for name in networks if not world.details("network", name)["Internal"]]
+    return expect(
+        not outward,
+        expected="only internal networks",
+        found=f"{', '.join(outward)}, with a route to the outside",
+        hint="Create the database's network with `--internal`.",
     )
 
 
@@ -388,38 +418,6 @@ def has_alias(world: Attempt) -> Verdict:
 # -- Part 08.4 ------------------------------------------------------------------------------------
 
 
-# Gap: %docker run -d --name site --network front ____ …
-step = chapter.step(
-    "publish port",
-    hint="See `--publish` in `%docker run --help`. Give it only the container's port.",
-    mistakes={
-        "^--expose[ =]8080$": "`--expose` only documents a port. It does not publish it.",
-    },
-    right=["--publish=8080/tcp", "-P"],
-)
-
-
-@step.check(title="port 8080 is published", wrong=["--expose 8080", "-p 9000"])
-def site_publishes_port(world: Attempt) -> Verdict:
-    return expect_in(
-        "8080/tcp",
-        list(published_ports(world, "site")),
-        hint="`docker port` lists no port 8080. Publish it with `-p`.",
-    )
-
-
-@step.check(title="Docker picks the host's port", wrong=["-p {labkit.free_port('site')}:8080"])
-def docker_picks_port(world: Attempt) -> Verdict:
-    bindings = dig(world.inspect("site"), "HostConfig", "PortBindings", "8080/tcp", default=[])
-    chosen = {binding["HostPort"] for binding in bindings} - {"", "0"}
-    return expect(
-        not chosen,
-        expected="no host port in the option",
-        found=", ".join(sorted(chosen)),
-        hint="A port that you choose may be taken. Give `-p` only the container's port.",
-    )
-
-
 # Which component changes the packet on its way to `site`?
 step = chapter.step("port translation", waits=[FOR_SITE_TO_ANSWER])
 
@@ -427,18 +425,6 @@ step = chapter.step("port translation", waits=[FOR_SITE_TO_ANSWER])
 @step.outcome
 def _(world: Attempt) -> str | None:
     return "the host" if "a new destination" in world.output else None
-
-
-# With `--network host`, which interfaces does a container see?
-step = chapter.step("host network")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    names = {word for word in world.output.split() if len(word) < 64}  # not the container's ID
-    if "docker0" in names:
-        return "all of the host's"
-    return {("lo",): "only lo", ("eth0", "lo"): "lo and eth0"}.get(tuple(sorted(names)))
 
 
 # `helper` runs no server, and asks `127.0.0.1` for a page. Who answers?
