@@ -2,8 +2,12 @@
 
 import json
 import re
+import secrets
 import shlex
+import shutil
+import tempfile
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 from labkit.checks import (
@@ -29,6 +33,7 @@ chapter.retire("00a1c4af 444b2e2b 44556e04 a5a61ef5 ad522d2c c7b3c797")
 chapter.retire("67f39460 ecbc1558")
 chapter.retire("568c022a")
 chapter.retire("28fa04ba")
+chapter.retire("0ea09c37 15e0f628 54fe0d4c 5c36ce7f e6099e2a")
 
 
 def log_option(world: Attempt, container: str, name: str) -> str:
@@ -102,46 +107,6 @@ chapter.step(
         ).before_line("docker logs")
     ],
 )
-
-
-# Gap: %docker run -d --name chatty --log-opt ____ --log-opt max-file=2 busybox seq 2000
-step = chapter.step(
-    "log rotation",
-    hint="Write max-size=SIZE, with a unit such as k or m.",
-    right=["max-size=10000"],
-    failing=["10k"],
-)
-
-
-@step.check(title="The two files hold 20 kB together", wrong=["max-size=20k"])
-def holds_20_kb(world: Attempt) -> Verdict:
-    size = log_option(world, "chatty", "max-size")
-    total = 2 * in_bytes(size)
-    if not total:
-        return expect(
-            False,
-            expected="a size limit",
-            found=size,
-            hint="The option has the form `max-size=SIZE`.",
-        )
-    return expect(
-        20_000 <= total <= 20_480,
-        expected="20 kB",
-        found=f"{total / 1000:g} kB",
-        hint="`max-size` limits each file, and there are two of them.",
-    )
-
-
-# `chatty` printed the numbers 1 to 2000. Which is the first in `docker logs`?
-step = chapter.step("oldest line")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    first = next((line for line in world.output.splitlines() if line.isdecimal()), None)
-    if not first:
-        return None
-    return "1" if first == "1" else "a later one"
 
 
 step = chapter.step(
@@ -404,43 +369,13 @@ def fails_in_image(world: Attempt) -> Verdict:
 # -- Part 10.3 ------------------------------------------------------------------------------------
 
 
-# Gap: %docker run -d --name thrice --restart ____ busybox sh -c 'echo starting; exit 1'
-step = chapter.step(
-    "restart limit",
-    hint="Only one policy in the table accepts a limit. Write a number in place of N.",
-    mistakes={":N": "N stands for a number: the most restarts that you allow."},
-    right=['"on-failure:3"'],
-    failing=["on-failure:N"],
-)
-
-
-@step.check(title="Only a failure causes a restart", wrong=["always", "no", "unless-stopped"])
-def restarts_on_failure(world: Attempt) -> Verdict:
-    policy = restart_policy(world, "thrice")["Name"]
-    return expect(
-        policy == "on-failure",
-        expected="a policy that depends on the exit code",
-        found=policy,
-        hint="Choose the policy in the table that looks at the exit code.",
-    )
-
-
-@step.check(title="There are at most three restarts", wrong=["on-failure", "on-failure:4"])
-def restarts_three_times(world: Attempt) -> Verdict:
-    return expect_equal(
-        restart_policy(world, "thrice")["MaximumRetryCount"] or "no limit",
-        3,
-        hint="The number after the colon counts the restarts, without the first start.",
-    )
-
-
-# %docker inspect -f '{{.State.Status}} after {{.RestartCount}} restarts' thrice
+# %docker inspect -f '{{.State.Status}} after {{.RestartCount}} restarts' retried
 chapter.step(
     "restart count",
     waits=[
         Wait(
             "the last attempt to fail",
-            "docker inspect -f '{{.State.Status}} after {{.RestartCount}} restarts' thrice",
+            "docker inspect -f '{{.State.Status}} after {{.RestartCount}} restarts' retried",
             until="exited after 3",
             timeout_s=30,
         )
@@ -597,8 +532,6 @@ def recovers(world: Attempt) -> Verdict:
 # -- Part 10.4 ------------------------------------------------------------------------------------
 
 REPOSITORY = "localhost:{port}/total"
-RELEASE = "!sh -e pipeline.sh 1.2"
-PUSH_STABLE = f"%docker push {REPOSITORY}:stable"
 CURL = "curl -sS -m 10 --noproxy '*'"
 MANIFEST_TYPES = (
     "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, "
@@ -630,10 +563,17 @@ def _(world: Attempt) -> str | None:
     return "1.0 and 1.1" if {"1.0", "1.1"} <= set(json.loads(listing[1])) else None
 
 
+STOP = "set -e\n"
+GUARD = 'if docker pull -q "$REGISTRY/total:$1"; then exit 1; fi\n'
+TEST = "docker build -q -t total:candidate .\ndocker run --rm total:candidate 3 4 | grep -x 12\n"
+PUSH = 'docker tag total:candidate "$REGISTRY/total:$1"\ndocker push -q "$REGISTRY/total:$1"\n'
+PROMOTE = PUSH.replace("$1", "stable")
+
 step = chapter.step(
     "Task 10.4",
-    hint="Run the pipeline as above. Then repeat its last two stages yourself: `%docker tag` and "
-    "`%docker push`, with the name `localhost:{port}/total:stable`.",
+    hint="`pipeline.sh` has four of the steps. What must come before them, what after them, and "
+    "what ends the script when a step fails?",
+    mistakes={"%docker": "`%docker` works only in a notebook. In a script, write `docker`."},
     # To discard the tags of an attempt, a new registry gets only the earlier versions.
     undo=[
         "docker rm -f -v releases",
@@ -643,26 +583,31 @@ step = chapter.step(
         f"docker push {REPOSITORY}:1.1",
     ],
     right=[
+        STOP + TEST + GUARD + PUSH + PROMOTE,
         """
-        !sh -ex pipeline.sh 1.2
-        %docker image tag total:candidate $REGISTRY/total:stable
-        %docker push --all-tags $REGISTRY/total
-        """
+        curl -s --noproxy '*' "$REGISTRY/v2/total/tags/list" | grep -F "\\"$1\\"" && exit 2
+        docker build -q -t total:candidate . || exit
+        [ "$(docker run --rm total:candidate 3 4)" = 12 ] || exit
+        for tag in "$1" stable; do
+            docker tag total:candidate "$REGISTRY/total:$tag"
+            docker push -q "$REGISTRY/total:$tag" || exit
+        done
+        """,
     ],
-    failing=[f"{RELEASE}\n{PUSH_STABLE}"],
+    failing=[STOP + "%" + TEST],
 )
 
 
-@step.check(title="The registry has total:1.2", wrong=["!sh -e pipeline.sh 1.3"])
+@step.check(title="The registry has total:1.2", wrong=[STOP + GUARD + TEST + PROMOTE])
 def has_version(world: Attempt) -> Verdict:
     return expect_in(
-        "1.2", pushed_tags(world), hint="The pipeline pushes the version given as its argument."
+        "1.2", pushed_tags(world), hint="Push `$REGISTRY/total:$1`. `$1` is the script's argument."
     )
 
 
 @step.check(
     title="That version calculates the right total",
-    wrong=[f"%docker tag {REPOSITORY}:1.1 {REPOSITORY}:1.2\n%docker push {REPOSITORY}:1.2"],
+    wrong=[PUSH.replace("total:candidate", "$REGISTRY/total:1.1")],
 )
 def multiplies(world: Attempt) -> Verdict:
     return expect_output(
@@ -674,25 +619,80 @@ def multiplies(world: Attempt) -> Verdict:
 
 @step.check(
     title="The registry has total:stable",
-    wrong=[f"{RELEASE}\n%docker tag {REPOSITORY}:1.2 {REPOSITORY}:stable"],
+    wrong=[STOP + GUARD + TEST + PUSH + PROMOTE.splitlines()[0]],
 )
 def has_stable(world: Attempt) -> Verdict:
     return expect_in(
         "stable",
         pushed_tags(world),
-        hint="It takes two commands: `docker tag` adds a name on your machine, and `docker push` "
+        hint="You need two commands: `docker tag` adds a name on your machine, and `docker push` "
         "sends it to the registry.",
     )
 
 
 @step.check(
     title="stable is the same image as 1.2",
-    wrong=[f"{RELEASE}\n%docker tag {REPOSITORY}:1.1 {REPOSITORY}:stable\n{PUSH_STABLE}"],
+    wrong=[STOP + TEST + PUSH + PROMOTE.replace("total:candidate", "$REGISTRY/total:1.1")],
 )
 def promotes_tested_image(world: Attempt) -> Verdict:
     return expect(
         ask_registry(world, "manifests/stable") == ask_registry(world, "manifests/1.2"),
         expected="one image with both tags",
         found="two different images",
-        hint="After the pipeline has run, give the image of version 1.2 the new tag.",
+        hint="Give the image that you have tested the tag `stable` too, and do not build again.",
     )
+
+
+def expect_refused(world: Attempt, program: str, version: str, hint: str) -> Verdict:
+    """Run the script on another program, with a temporary registry that has only version 1.0."""
+    name = f"labkit-check-{secrets.token_hex(4)}"
+    world.read(f"docker run -d --name {name} -p 127.0.0.1::5000 registry:3")
+    registry = "localhost:" + world.read(f"docker port {name} 5000").rpartition(":")[2]
+
+    def contents() -> list[str]:
+        paths = ("tags/list", "manifests/1.0")
+        request = f"{CURL} -H 'Accept: {MANIFEST_TYPES}' {registry}/v2/total"
+        return [world.read(f"{request}/{path}") for path in paths]
+
+    try:
+        world.read(f"lab until repositories -- {CURL} {registry}/v2/_catalog")
+        world.read(f"docker tag {REPOSITORY}:1.2 {registry}/total:1.0")
+        world.read(f"docker push -q {registry}/total:1.0")
+        world.read(f"docker rmi {registry}/total:1.0")
+        before = contents()
+        with tempfile.TemporaryDirectory() as directory:
+            shutil.copytree(".", directory, dirs_exist_ok=True)
+            Path(directory, "total.sh").write_text(program, "utf-8")
+            result = world.run(f'cd "{directory}" && REGISTRY={registry} sh release.sh {version}')
+        is_unchanged = contents() == before
+    finally:
+        world.read(f"docker rm -f -v {name}")
+        world.run(f"docker rmi {registry}/total:{version} {registry}/total:stable")
+    has_pushed_nothing = expect(is_unchanged, expected="no push", found="a push", hint=hint)
+    return has_pushed_nothing and expect(
+        result.exit_code,
+        expected="an exit code other than 0",
+        found="0",
+        hint="A CI service looks only at the exit code. End the script with `exit 1`.",
+    )
+
+
+@step.check(
+    title="For a program that fails the test, it pushes nothing, and fails",
+    wrong=[GUARD + TEST + PUSH + PROMOTE],
+)
+def refuses_broken_program(world: Attempt) -> Verdict:
+    hint = "Test before you push. A shell goes on after a failed line, unless it has `set -e`."
+    return expect_refused(world, 'expr "$1" "+" "$2"\n', "1.1", hint)
+
+
+@step.check(
+    title="For a version that exists, it pushes nothing, and fails",
+    wrong=[
+        STOP + TEST + PUSH + PROMOTE,
+        STOP + GUARD.replace("exit 1", "exit 0") + TEST + PUSH + PROMOTE,
+    ],
+)
+def refuses_existing_version(world: Attempt) -> Verdict:
+    hint = "A registry lets you overwrite a tag. Ask for the version first, and stop if it exists."
+    return expect_refused(world, 'expr "$2" "*" "$1"\n', "1.0", hint)
