@@ -356,7 +356,7 @@ step = chapter.step("naive restore")
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    if "exit status 0" not in world.output:
+    if "exit code 0" not in world.output:
         return None
     if "chess club:" in world.output:
         return "0, and the guest is back"
