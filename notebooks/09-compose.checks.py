@@ -81,7 +81,12 @@ def expect_project(world: Attempt, services: list[str]) -> Verdict:
     has_name = expect_equal(config["name"], "counter", hint="The top-level key `name` sets it.")
     present = sorted(config.get("services") or {})
     has_all = set(services) <= set(present)
-    return has_name and expect(has_all, expected=", ".join(services), found=", ".join(present))
+    return has_name and expect(
+        has_all,
+        expected=", ".join(services),
+        found=", ".join(present),
+        hint="The keys below `services` are the names of the services. Later cells use them.",
+    )
 
 
 def expect_shop_and_redis(world: Attempt) -> Verdict:
@@ -617,8 +622,9 @@ def scales_web(world: Attempt) -> Iterator[Verdict]:
     wrong=[THREE_SERVICES.replace("counts:/data", "/data")],
 )
 def configures_redis(world: Attempt) -> Iterator[Verdict]:
-    yield expect_in("counts:/data", mounts(world, "redis"))
-    yield expect_equal(list(service(world, "redis").get("networks", [])), ["back"])
+    yield expect_in("counts:/data", mounts(world, "redis"), hint="Keep the volume of part 2.")
+    networks = list(service(world, "redis").get("networks", []))
+    yield expect_equal(networks, ["back"], hint="List only `back` in the `networks` of `redis`.")
 
 
 @step.check(
@@ -632,11 +638,17 @@ def configures_redis(world: Attempt) -> Iterator[Verdict]:
 def separates_networks(world: Attempt) -> Verdict:
     proxy = set(service(world, "proxy").get("networks", []))
     web = set(service(world, "web").get("networks", []))
+    if "back" in proxy:
+        hint = "On `back`, the proxy can reach `redis`. It needs another network."
+    elif "back" not in web:
+        hint = "`web` must join `back`, or it cannot reach `redis`."
+    else:
+        hint = "The proxy reaches `web` only over a shared network. A service can list several."
     return expect(
         proxy & web and "back" in web - proxy,
         expected="web on back and on another network, and the proxy only on that one",
         found=f"web on {', '.join(sorted(web))}; the proxy on {', '.join(sorted(proxy))}",
-        hint="Two services can talk only if they share a network.",
+        hint=hint,
     )
 
 
@@ -841,7 +853,7 @@ def expect_answers(world: Attempt, image: str, url: str, hint: str) -> Verdict:
 
     def answers() -> Verdict:
         if not world.container(name).running:
-            log = world.logs(name)[-600:] or "it exited without a message"
+            log = world.logs(name) or "it exited without a message"
             return expect(False, expected="a server that runs", found=log, hint=hint, final=True)
         result = world.run(request)
         has_answered = "server returned" in result.output
@@ -862,7 +874,7 @@ def expect_answers(world: Attempt, image: str, url: str, hint: str) -> Verdict:
 
 def expect_user_1000(world: Attempt, image: str) -> Verdict:
     user = (world.image(image)["Config"].get("User") or "root").partition(":")[0]
-    return expect_equal(f"user {user}", "user 1000", hint="Set `USER` in the last stage.")
+    return expect_equal(f"user {user}", "user 1000", hint="Select that user with `USER`, near the end.")
 
 
 @step.check(
