@@ -874,7 +874,9 @@ def expect_answers(world: Attempt, image: str, url: str, hint: str) -> Verdict:
 
 def expect_user_1000(world: Attempt, image: str) -> Verdict:
     user = (world.image(image)["Config"].get("User") or "root").partition(":")[0]
-    return expect_equal(f"user {user}", "user 1000", hint="Select that user with `USER`, near the end.")
+    return expect_equal(
+        f"user {user}", "user 1000", hint="Select that user with `USER`, near the end."
+    )
 
 
 @step.check(
