@@ -13,7 +13,12 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.output.sanitize import strip_ansi
-from labkit.lessons.cells.statuses import collect_advice, collect_statuses, report_status
+from labkit.lessons.cells.statuses import (
+    collect_advice,
+    collect_statuses,
+    report_status,
+    running_magic,
+)
 
 if TYPE_CHECKING:
     from IPython.core.interactiveshell import InteractiveShell
@@ -140,7 +145,9 @@ def record(shell: InteractiveShell, *, advice: list[str] | None = None) -> Itera
         expanded = shell.var_expand(command, depth=1)
         with _replaced(shell, "var_expand", lambda text, *_, **__: text):
             system(expanded)
-        report_status(command, shell.user_ns.get("_exit_code", 0))
+        magic = running_magic()  # `%helm` is an alias for a long path that nobody has typed
+        typed = magic if magic.startswith("helm ") else command
+        report_status(typed, shell.user_ns.get("_exit_code", 0))
 
     with ExitStack() as stack:
         recording = Recording(stack.enter_context(collect_statuses()))
