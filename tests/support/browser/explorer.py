@@ -77,7 +77,8 @@ TARGETS = """() => {
   return targets;
 }"""
 IS_OPEN = "path => jupyterapp.shell.currentWidget?.context?.path === path"
-IS_SHOWN = f"() => {PANEL}?.isRevealed && {PANEL}.hasClass('lkp-lesson')"
+IS_SHOWN = f"""path => {PANEL}?.context.path === path
+  && {PANEL}.isRevealed && {PANEL}.hasClass('lkp-lesson')"""
 HAS_STARTED = "window.jupyterapp?.restored.then(() => true)"
 HAS_FOCUS = "() => document.activeElement !== document.body"
 IS_TYPING = "() => document.activeElement.matches('input[type=search], input[type=text]')"
@@ -132,7 +133,7 @@ class Explorer:
         if is_hasty:
             self.note("Shift+Enter")
             self.page.keyboard.press("Shift+Enter")
-        self.page.wait_for_function(IS_SHOWN, polling=100)
+        self.page.wait_for_function(IS_SHOWN, arg=self.path, polling=100)
         first_cell = self.position["ids"].index(self.part.id)
         heading = first_cell - 1 if self.part.number > 1 else 0  # with the chapter's opening
         if not self.becomes(lambda: self.position["index"] == heading + is_hasty, timeout_s=10):
@@ -156,8 +157,9 @@ class Explorer:
             self.note(f"follow the link in chapter {earlier}")
             folder = self.learner.lab.folder
             [notebook] = folder.glob(f"{self.name}/notebooks/{earlier}-*.ipynb")
-            self.learner.open_file(str(notebook.relative_to(folder)))
-            self.page.wait_for_function(IS_SHOWN, polling=100)
+            path = str(notebook.relative_to(folder))
+            self.learner.open_file(path)
+            self.page.wait_for_function(IS_SHOWN, arg=path, polling=100)
             self.learner.select("skip the rest of this chapter")
             return self.page.locator(".jp-Cell.jp-mod-active a[href*='/files/']")
         self.note("choose the part in the panel")
@@ -364,7 +366,7 @@ class Explorer:
             " && document.querySelector('.lkp-lesson .lk-text')"
         )
         self.page.locator("#jupyterlab-splash").wait_for(state="detached")
-        self.page.wait_for_function(IS_SHOWN, polling=100)
+        self.page.wait_for_function(IS_SHOWN, arg=self.path, polling=100)
         self.expect("a reload moves the cursor", lambda: self.position["id"] == before["id"])
         if was_in_sight:
             self.expect_none("the cursor is out of sight", screen.hidden_cursor)
