@@ -145,7 +145,7 @@ class Explorer:
             self.expect("Shift+Enter is lost on arrival", lambda: self.runs[self.part.id], 60)
         else:
             self.learner.wait_for_notebook(self.path)
-        self.expect_none("the cursor is out of sight", screen.hidden_cursor)
+        self.expect_none("the cursor is out of sight", screen.hidden_cursor, timeout_s=10)
         if not self.runs[self.part.id]:
             self.learner.run({"id": self.part.id})
 
@@ -165,9 +165,10 @@ class Explorer:
         self.note("choose the part in the panel")
         self.learner.open_file(f"{self.name}/start.md")
         self.page.wait_for_function("() => !document.querySelector('.lkp-chapter[aria-current]')")
-        self.learner.show_panel()
-        if self.place not in WORKSHOP:
-            self.learner.click("Show what is off your route")
+        self.page.evaluate("jupyterapp.shell.activateById('labkit-course')")
+        off_route = self.learner.panel.get_by_text("Show what is off your route")
+        if self.place not in WORKSHOP and off_route.count():
+            off_route.click()
         fold = self.learner.button(f"Parts of {number}")
         if fold.get_attribute("aria-expanded") == "false":
             fold.click()
@@ -415,9 +416,9 @@ class Explorer:
         named = [label for label in screen.named_buttons(" ".join(sources)) if label in labels]
         return screen.hidden_buttons(page, {*screen.LESSON_BUTTONS, *named})
 
-    def expect_none(self, kind, find_fault):
+    def expect_none(self, kind, find_fault, timeout_s=3):
         """Report what a function of screen.py finds, unless that passes as the page is drawn."""
-        timeout_s = 0 if kind in self.findings else 3
+        timeout_s = 0 if kind in self.findings else timeout_s
         if not self.becomes(lambda: not find_fault(self.page), timeout_s):
             self.report(kind, find_fault(self.page))
 
@@ -525,14 +526,14 @@ def workshop(browser, slowdown=1):
             yield learner
 
 
-def explore_seeds(places, seeds, slowdown, log):
+def explore_seeds(places, seeds, slowdown, moves, log):
     """Print the result of each seed's walk, and return the number of walks with each fault."""
     faults, failed = Counter(), 0
     with running_browser() as browser, workshop(browser, slowdown) as learner:
         for seed in seeds:
             place, started = places[(seed - 1) % len(places)], time.monotonic()
             explorer = Explorer(learner, place, seed, log)
-            findings = explorer.walk()
+            findings = explorer.walk(moves)
             summary = f"{len(explorer.moves)} moves, {time.monotonic() - started:.0f} s"
             print(f"{place} seed {seed} {'FAILED' if findings else 'ok'}: {summary}", flush=True)
             for kind, evidence in findings.items():
@@ -548,6 +549,7 @@ def main():
     parser.add_argument("parts", nargs="*")
     parser.add_argument("--seeds", default="1-1", help="a range, such as 1-60")
     parser.add_argument("--slow", type=int, default=1, help="slow the page down by this factor")
+    parser.add_argument("--moves", type=int, default=MOVES, help="after the arrival at a step")
     parser.add_argument("--verbose", "-v", action="store_true", help="print every move")
     args = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the lab is still stopped
@@ -558,7 +560,7 @@ def main():
             print(time.strftime("%X"), move, flush=True)
 
     seeds = range(first, last + 1)
-    return 1 if explore_seeds(args.parts or WORKSHOP, seeds, args.slow, log) else 0
+    return 1 if explore_seeds(args.parts or WORKSHOP, seeds, args.slow, args.moves, log) else 0
 
 
 if __name__ == "__main__":

@@ -119,7 +119,7 @@ export class Actions {
     if (this.#notebooks.has(panel)) return this.#notebooks.get(panel);
     const { kind } = this.course.requireLesson(panel.context.path);
     const state = { edited: new WeakSet(), sight: new ResultInSight(panel) };
-    keepPlace(panel, this.course);
+    keyboardOf(panel).waitForArrival(keepPlace(panel, this.course));
     this.#notebooks.set(panel, state);
     // A style shows this in the tab, because a new label would rename the file.
     panel.title.dataset = { ...panel.title.dataset, lesson: kind };
@@ -284,8 +284,7 @@ export class Actions {
     this.workspace.placeNewTabs();
     this.course.select(path);
     if (panel.sessionContext) this.adopt(panel);
-    land?.();
-    await this.workspace.follow();
+    await Promise.all([land?.(), this.workspace.follow()]);
   }
 
   // Opens a page of the project: by default that of the next milestone.

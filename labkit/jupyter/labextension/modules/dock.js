@@ -3,7 +3,7 @@
 
 import { loadStyles } from "./elements.js";
 import { keyboardOf } from "./keyboard.js";
-import { hasRoomForSidebar, isNarrow, onColumnsChanged, sharesTabBar } from "./layout.js";
+import { isNarrow, onColumnsChanged, sharesTabBar } from "./layout.js";
 import { followActions } from "./view_steps.js";
 
 const WIDGET = "application/vnd.jupyter.widget-view+json";
@@ -16,13 +16,16 @@ const isOutputOf = (id) => (output) => output.data?.[WIDGET]?.model_id === id;
 const tabName = (words) => `${words[0].toUpperCase()}${words.split(" ")[0].slice(1)} view`;
 const hasRoom = (shell) => shell.mode === "multiple-document" && !isNarrow();
 
+// The course panel makes room for a docked view, and takes it back.
+const reportChange = (shell) => shell.node.dispatchEvent(new Event("labkit:dock"));
+
 function place(shell, notebook, panel, previous) {
   const isBeside = (tab) => tab.hasClass("lkp-beside") && !sharesTabBar(tab, notebook);
   const neighbour = isNarrow() ? notebook : (previous ?? [...shell.widgets("main")].find(isBeside));
   const mode = neighbour ? "tab-after" : "split-right";
   shell.add(panel, "main", { ref: (neighbour ?? notebook).id, mode, activate: false });
   if (!isNarrow()) panel.parent.selectWidget(panel);
-  if (!previous && !hasRoomForSidebar()) shell.collapseLeft();
+  if (!previous) reportChange(shell);
 }
 
 // Returns the view that the kernel of a reopened notebook has docked, if any. Its output may never have been saved.
@@ -103,8 +106,9 @@ export async function makePlugin(loadShared) {
     if (cell) tieToCell(panel, cell, data[WIDGET].model_id);
     else notebook.disposed.connect(() => panel.dispose());
     place(shell, notebook, panel, previous?.isDisposed ? undefined : previous);
-    previous?.dispose();
     docks.set(notebook, panel);
+    previous?.dispose();
+    panel.disposed.connect(() => docks.get(notebook) === panel && reportChange(shell));
   }
 
   return {

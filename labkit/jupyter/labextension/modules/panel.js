@@ -226,6 +226,7 @@ export async function makePlugin(loadShared) {
         follow();
       });
       app.restored.then(follow).then(() => workspace.fitWindow());
+      shell.node.addEventListener("labkit:dock", () => started.then(() => workspace.fitWindow()));
       tracker.widgetAdded.connect((_, notebook) => {
         notebook.context.ready.then(follow);
         notebook.disposed.connect(follow);

@@ -238,8 +238,20 @@ function holdSightOnResize(panel) {
   panel.disposed.connect(() => observer.disconnect());
 }
 
-// Selects a cell, and keeps it in sight until the learner moves on. One scroll would not do, because JupyterLab
-// draws cells when it has time, and pictures arrive later still. Each changes the heights above.
+// JupyterLab draws cells from the top, and only while the page is idle, so a busy machine can take minutes to reach
+// `cell`. Each update draws some more. Returns when that cell is there, and goes on with the rest.
+function drawCells(notebook, cell) {
+  const drawMore = () => {
+    if (notebook.isDisposed || !notebook.widgets.some((other) => other.isPlaceholder())) return;
+    notebook.update();
+    setTimeout(drawMore);
+  };
+  drawMore();
+  return cell.ready;
+}
+
+// Selects a cell, and keeps it in sight until the learner moves on. One scroll would not do: the heights above it
+// change as their text and pictures arrive.
 export async function landOn(panel, index, align = "start", cursor = index) {
   if (index < 0) return;
   const { content } = panel;
@@ -262,7 +274,9 @@ export async function landOn(panel, index, align = "start", cursor = index) {
   content.activeCellIndex = cursor;
   content.deselectAll();
   heldSight.delete(panel);
-  await Promise.all([panel.revealed, cell.ready]);
+  await panel.revealed;
+  if (content.viewModel.windowingActive) await content.scrollToItem(index, align).catch(() => {});
+  else await drawCells(content, cell);
   if (!listeners.signal.aborted) follow();
 }
 
@@ -274,7 +288,7 @@ export function landOnPart(panel, parts, part, resumes) {
   return landOn(panel, resumes && isWithin ? activeCellIndex : heading);
 }
 
-// Restores the learner's place in a notebook that has just opened, and saves it from then on.
+// Restores the learner's place in a notebook that has just opened, and saves it from then on. Returns the landing.
 /** @param {Course} course */
 export function keepPlace(panel, course) {
   const lessonPath = () => panel.context.path.slice(course.outline.root.length);
@@ -312,8 +326,9 @@ export function keepPlace(panel, course) {
   sessionStorage.removeItem(sightKey());
   holdSightOnResize(panel);
   const cursor = indexOfCell(panel, sight?.cursor); // the learner may have scrolled away from it before a reload
-  if (panel.content.activeCellIndex > 0) landOn(panel, panel.content.activeCellIndex);
-  else landOn(panel, index, "start", cursor < 0 ? index : cursor);
+  const { activeCellIndex } = panel.content; // a link to a heading may have selected one
+  const landed =
+    activeCellIndex > 0 ? landOn(panel, activeCellIndex) : landOn(panel, index, "start", cursor < 0 ? index : cursor);
   if (sight?.visible.length) heldSight.set(panel, sight);
   panel.model.cells.changed.connect(() => endLanding(panel));
   panel.content.activeCellChanged.connect(saveSoon);
@@ -324,4 +339,5 @@ export function keepPlace(panel, course) {
     window.removeEventListener("beforeunload", beforeReload);
   });
   saveSoon();
+  return landed;
 }
