@@ -1,6 +1,6 @@
 // The language of a file or a cell.
 
-const LINES = /^\s*(%(docker|compose|kubectl|swarm|host|lab|explain|check|hint)\b|#|$)/;
+const LINES = /^\s*(%(docker|compose|kubectl|swarm|host|box|lab|explain|check|hint)\b|#|$)/;
 
 // This table maps file names to the MIME types by which JupyterLab selects a language.
 /** @type {[RegExp, string][]} */

@@ -6,7 +6,7 @@ import { element, loadStyles, text } from "./elements.js";
 const SHOWN_AFTER_MS = 1500;
 const TICK_MS = 500;
 // The extension is also loaded for notebooks that have nothing to do with labkit.
-const USES_LABKIT = /\blabkit\b|%(docker|compose|swarm|kubectl|lab|host|explain|check|handin)\b/;
+const USES_LABKIT = /\blabkit\b|%(docker|compose|swarm|kubectl|lab|host|box|explain|check|handin)\b/;
 
 // The request that a kernel is working on, as its messages show it.
 export class RunningCell {
