@@ -5,7 +5,9 @@ They measure the page as it is drawn, and ask the extension nothing.
 
 import re
 
-PANEL = "[...jupyterapp.shell.widgets('main')].find((widget) => widget.content?.widgets)"
+# A chapter that was left with unsaved changes stays open, behind the present one.
+PANEL = """[...jupyterapp.shell.widgets('main')].filter((widget) => widget.content?.widgets)
+  .sort((first, second) => second.isVisible - first.isVisible)[0]"""
 LESSON_BUTTONS = ("Check", "Hint", "Terminal", "Editor", "Start again")
 """Any chapter's text, card or hint may name these."""
 _NAMED = re.compile(r"(?:[Pp]ress|[Cc]lick) \*\*([A-Z][^*]*)\*\*")
