@@ -12,7 +12,7 @@ from labkit.lessons.progress.store import record_last_part, record_part
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.records.course.answers_directory import answers_of_copy
 from tests.browser.conftest import TOKEN, running_lab
-from tests.support.browser.panel import NOTEBOOK, Learner
+from tests.support.browser.panel import NOTEBOOK, Learner, let_a_day_pass
 
 CONTAINERS = """
 %docker run -d --name web -p 80 busybox sh -c 'echo "<b>up</b>" | tee index.html; exec httpd -f'
@@ -88,6 +88,8 @@ def predict_and_review(student):
     with student.page.expect_response("**/cells/prediction?*"):
         student.page.get_by_label("it stops with an error").first.check()
     student.unfold_practice()
+    student.button("Review nothing due").wait_for()
+    let_a_day_pass(student.lab.folder)
     student.click("Review 1 due")
     review = student.page.locator(".lk-review")
     review.get_by_label("it stops with an error").check()

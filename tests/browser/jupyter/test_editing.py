@@ -9,6 +9,7 @@ from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.outline.lesson import read_lesson
 from labkit.lessons.tutor.questions import question_of
 from labkit.records.course.files import chapter_document
+from tests.support.browser.panel import let_a_day_pass
 
 CONTENT = "window.jupyterapp.shell.currentWidget.content"
 SOURCE = f"({CONTENT}.activeCell ?? {CONTENT}).model.sharedModel.source"
@@ -129,6 +130,7 @@ def test_a_chapter_is_answered_repaired_and_reviewed_without_running_a_cell(
     assert page.evaluate(CELLS) == cells
     question.locator(":checked").wait_for()
 
+    let_a_day_pass(lab.folder / "edited")
     command(page, "labkit:review")
     page.get_by_text("1 question left").wait_for()
     page.keyboard.type(f"{right + 1}\n")

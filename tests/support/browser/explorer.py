@@ -150,7 +150,7 @@ class Explorer:
             self.learner.run({"id": self.part.id})
 
     def link_to_part(self):
-        """Return the signpost's link that leads to the part, or else its row in the panel."""
+        """Return the link from the chapter before to the part, or else its row in the panel."""
         number, _, _ = self.place.partition(".")
         earlier = max((place for place in WORKSHOP if place < self.place), default=number)[:2]
         if self.place in WORKSHOP and earlier != number and self.random.random() < 0.7:
@@ -160,8 +160,8 @@ class Explorer:
             path = str(notebook.relative_to(folder))
             self.learner.open_file(path)
             self.page.wait_for_function(IS_SHOWN, arg=path, polling=100)
-            self.learner.select("skip the rest of this chapter")
-            return self.page.locator(".jp-Cell.jp-mod-active a[href*='/files/']")
+            self.learner.select(rf"Continue with .*\]\({number}-")
+            return self.page.locator(f".jp-Cell.jp-mod-active a[href*='/notebooks/{number}-']")
         self.note("choose the part in the panel")
         self.learner.open_file(f"{self.name}/start.md")
         self.page.wait_for_function("() => !document.querySelector('.lkp-chapter[aria-current]')")
@@ -192,7 +192,9 @@ class Explorer:
               if (document.fullscreenElement) await document.exitFullscreen();
               await jupyterapp.serviceManager.sessions.shutdownAll();
               await {PANEL}?.context.save();
-              for (const tab of [...jupyterapp.shell.widgets('main')]) tab.dispose();
+              for (const tab of [...jupyterapp.shell.widgets('main')])
+                if (tab.content?.widgets) tab.dispose();
+                else tab.close();
             }}"""
         )
         if self.paths:
