@@ -176,7 +176,7 @@ def test_checks_warn_and_what_the_lab_lacks_is_refused(project: Project) -> None
     assert "--call=outline is not supported" in project.fails("build --call=outline .")
     assert "attribute annotation" in project.fails("build -o type=image,annotation.a=b .")
     assert "not supported for the docker driver" in project.fails("build --sbom=true .")
-    assert "Cannot locate specified Dockerfile: Frob" in project.fails("build -f Frob .")
+    assert "open Frob: no such file or directory" in project.fails("build -f Frob .")
 
 
 def test_the_flags_of_a_step_take_effect(project: Project) -> None:

@@ -44,6 +44,7 @@ _CAPABILITIES = "security.capability"
 _FILE_BYTES_MAX = 1 << 40
 _ENTRIES_MAX = 2_000_000
 _PATH_BYTES_MAX = 4096
+_REQUESTS_AT_ONCE = 200
 _FEW_FILES = 100
 _SMALL_BYTES = 1 << 16
 _SECOND_NS = 1_000_000_000
@@ -190,9 +191,10 @@ def _entry_of(stat: Message) -> TarEntry | None:
 
 
 async def _request(stream: MessageStream, positions: list[int]) -> None:
-    for position in positions:
+    for count, position in enumerate(positions, 1):
         await stream.send_message(messages.Packet(type=_REQUEST, id=position))
-        await asyncio.sleep(0)  # sending alone would never let the daemon do other work
+        if not count % _REQUESTS_AT_ONCE:
+            await asyncio.sleep(0)  # sending alone would never let the daemon do other work
 
 
 async def _next_message(stream: MessageStream) -> bytes:

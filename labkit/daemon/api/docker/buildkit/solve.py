@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 from labkit.base.dockerapi.build_sources import CONTEXT_DOCKERFILE
 from labkit.base.dockerapi.dockerignore import IgnoreRules
 from labkit.base.dockerapi.git_context import is_git_url
-from labkit.base.errors import InvalidParameter, LabkitError, Unsupported
+from labkit.base.errors import InvalidParameter, LabkitError, NotFound, Unsupported
 from labkit.daemon.api.docker.buildkit import messages
 from labkit.daemon.api.docker.buildkit.file_sync import Receiver, send_tree
 from labkit.daemon.api.docker.buildkit.messages import Message
@@ -128,6 +128,10 @@ class Solver:
                 paths = [name, name + _IGNORE_FILE]
                 session = await self._session_of("dockerfile")
                 await Receiver(tree, _NOTHING_HELD).receive(session, "dockerfile", paths)
+                if tree.find(name) is None:
+                    raise NotFound(
+                        f"failed to read dockerfile: open {name}: no such file or directory"
+                    )
                 return find_dockerfile(tree, name), read_ignore_file(tree, paths[1])
 
     async def _read_ignore_file(self, name: str) -> IgnoreRules:
