@@ -6,6 +6,7 @@ import gzip
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 import tarfile
@@ -13,6 +14,8 @@ import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
@@ -202,6 +205,19 @@ def test_contexts_from_stdin_and_files_as_outputs(project: Project) -> None:
     assert (out.with_name("again") / "d/d/twin").read_text() == "text"
     project.ok("build -t piped -f - .", b"FROM busybox\nCOPY twin /\n")
     assert project.ok("run --rm piped cat /twin") == "text"
+
+
+def test_a_context_behind_a_url(project: Project) -> None:
+    project.write("FROM busybox\nCOPY note /\n", note="remote")
+    shutil.make_archive(f"{project.path}/../context", "gztar", project.path)
+    handler = partial(SimpleHTTPRequestHandler, directory=project.path.parent)
+    with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server, ThreadPoolExecutor() as pool:
+        pool.submit(server.serve_forever)
+        try:
+            project.ok(f"build -t remote http://127.0.0.1:{server.server_port}/context.tar.gz")
+        finally:
+            server.shutdown()
+    assert project.ok("run --rm remote cat /note") == "remote"
 
 
 def test_compose_builds_services_that_share_a_directory_and_name_each_other(

@@ -15,7 +15,7 @@ from grpclib.const import Cardinality, Handler, Status
 from grpclib.exceptions import GRPCError
 from grpclib.server import Stream
 
-from labkit.base.errors import InvalidParameter, LabkitError, Unsupported
+from labkit.base.errors import InvalidParameter, LabkitError, NotFound, Unsupported
 from labkit.daemon.api.docker.buildkit import messages
 from labkit.daemon.api.docker.buildkit.messages import Message
 from labkit.daemon.api.docker.buildkit.progress import Progress, timestamp
@@ -164,7 +164,9 @@ class _Connection:
     async def _run_frontend(self, frontend: Message, stream: _Stream) -> Message:
         # `gateway.v0` is the frontend of BUILDKIT_SYNTAX, which, like `# syntax=`, is not loaded.
         if frontend.frontend not in ("dockerfile.v0", "gateway.v0"):
-            raise Unsupported("the lab builds only Dockerfiles, not LLB")
+            # Recent buildx sends LLB to look for a policy in a remote context, and goes on
+            # without one if the error says "not found".
+            raise NotFound("frontend not found: the lab builds only Dockerfiles, not LLB")
         job = self._gateway_job(stream)
         request = await asyncio.shield(job.request)
         solver = Solver(self._builds, self._sessions, job.progress, request, frontend)

@@ -60,7 +60,7 @@ def _split(text: str) -> list[str]:
 
 
 def _refuse_unsupported(request: Message, attributes: Mapping[str, str]) -> None:
-    if request.source_policy or request.source_policy_session:
+    if request.source_policy:
         raise Unsupported("the lab's builder enforces no source policy")
     if (call := attributes.get("requestid", _CHECK)) != _CHECK:
         name = call.removeprefix("frontend.")

@@ -76,6 +76,10 @@ class Solver:
         }
         async with AsyncExitStack() as stack:
             options, context = await self._main_context(options, session, stack)
+            # For other contexts, buildx offers a policy even if there is none. It refuses a strict
+            # one itself, as with any engine that lacks policies.
+            if self._request.source_policy_session and isinstance(context, ClientDirectory):
+                await self._progress.emit({"stream": "the lab does not enforce build policies"})
             image_id = await self._build(replace(options, contexts=contexts), context)
         if options.check_only:
             return messages.Result(metadata=self._progress.check_result())
