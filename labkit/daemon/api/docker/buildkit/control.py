@@ -38,7 +38,13 @@ _GATEWAY_CAPABILITIES = (
     *("solve.base", "solve.inlinereturn", "return", "returnmap", "proto.refarray"),
     *("reference.output", "frontend.inputs", "gateway.solve.evaluate", "gateway.evaluate"),
 )
-_LLB_CAPABILITIES = ("exporter.multiple",)
+_LLB_CAPABILITIES = (
+    "exporter.multiple",
+    # Without these, buildx would fail before it looks for a policy (see `_run_frontend`).
+    *("meta.description", "constraints", "platform", "file.base", "source.http", "source.git"),
+    *("source.git.fullurl", "source.git.httpauth", "source.git.subdir", "source.git.keepgitdir"),
+    *("source.git.knownsshhosts", "source.git.mountsshsock"),
+)
 _HOST_GATEWAY_LABEL = "org.mobyproject.buildkit.worker.moby.host-gateway-ip"
 _FILTER = re.compile(r"([^=~]*)(?:[=~]?=(.*))?")
 
