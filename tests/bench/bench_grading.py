@@ -37,18 +37,6 @@ def total(world):
     return expect(world.answer("sum") == 5, expected=5, found=world.answer("sum"))
 """
 RECORD = "from labkit import answer\nanswer('sum', total)\nassert total == 5"
-PREPARE = """
-import pathlib, sys
-from labkit.client.selection import Selection
-from labkit.client.storage import shrinking_grader_store
-from labkit.grading.runner import open_grader
-from labkit.grading.self_check import prepare_grader
-from labkit.lessons.checks.exercise import Exercise
-
-user, exercise = Selection.from_environment(), Exercise.load(pathlib.Path(sys.argv[1]))
-with shrinking_grader_store(user.paths), open_grader(exercise, user) as grader:
-    prepare_grader(grader, print)
-"""
 SHIPPING = Path(__file__).parents[2] / "exercises/26-shipping"
 ANSWERS = {
     "right": ("name: office", "name: office  # the only one"),
@@ -198,8 +186,8 @@ class Installation:
         self._python, self._directory = python, directory
         self._env = {**os.environ, "LABKIT_HOME": f"{directory}/home"}
         self._env["LABKIT_RUN"] = f"{directory}/run"
-        where = self._output(python, "-P", "-c", "import labkit; print(labkit.__path__[0])")
-        self._exercises = Path(where.strip()).with_name("exercises")
+        where = self._output(python, "-P", "-c", "import labkit; print(labkit.__file__)")
+        self._exercises = Path(where.strip()).parents[1] / "exercises"
 
     def _output(self, *command: object) -> str:
         self._directory.mkdir(exist_ok=True)
@@ -222,7 +210,11 @@ class Installation:
 
     def prepare(self, number: str) -> None:
         """Fetch an exercise's images, and leave them as an earlier Hand in does."""
-        self._output(self._python, "-P", "-c", PREPARE, next(self._exercises.glob(f"{number}*")))
+        exercise, path = self._solution(number, f"empty-{number}")
+        notebook = json.loads(path.read_text())
+        notebook["cells"].insert(0, {**cell("leave", "exit()"), "metadata": {}})
+        path.write_text(json.dumps(notebook))
+        self.labkit("rehearse", "--json", "--exercise", exercise, path)
 
     def hand_in(self, number: str) -> tuple[object, float]:
         """Return the mark and the CPU seconds of Hand in, with the lab stopped."""
