@@ -30,7 +30,6 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from labkit.base.linux.syscalls import die_with_parent
-from labkit.daemon.http.aiohttp_import import import_aiohttp
 from labkit.grading.sandbox.plan import Plan
 from labkit.grading.sandbox.processes import run_sandbox
 
@@ -171,7 +170,6 @@ def _preload(modules: Iterable[str]) -> None:
     gc.disable()  # imports make many objects and hardly any garbage
     # ipykernel does without its debugger, which takes longer to import than the rest of it.
     sys.modules["debugpy"] = None  # type: ignore[assignment]
-    import_aiohttp()
     for module in modules:
         with contextlib.suppress(ImportError):  # the fork that needs it reports a better error
             importlib.import_module(module)
