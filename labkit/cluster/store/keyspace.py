@@ -23,7 +23,7 @@ from labkit.cluster.store.interface import (
     Written,
 )
 
-HISTORY_BYTES = 64_000_000
+HISTORY_BYTES = 8_000_000
 HISTORY_LEAST = 1_000
 """The minimum number of changes retained, regardless of their size."""
 _CHANGE_BYTES = 300

@@ -385,7 +385,7 @@ class Registry:
             update = self.view.delete(key, revision)
         else:
             update = self.view.put(key, value, revision, created)
-        self.history.add(revision, update, origin)
+        self.history.add(revision, update, origin, self.view.count(kind_of(update.key)))
         if key.startswith(_DEFINITIONS):
             self._update_catalog(key.removeprefix(_DEFINITIONS), value)
         return update

@@ -14,6 +14,9 @@ from labkit.cluster.control import Object, Update
 from labkit.cluster.control.view import kind_of
 
 KEPT_MAX = 20_000
+_KEPT_MIN = 1_000
+_KEPT_PER_OBJECT = 20
+"""Enough for a rollout of all objects. A small cluster thus stops growing after a few dozen."""
 
 
 class ChangeOrigin(NamedTuple):
@@ -46,11 +49,12 @@ class HistoryEntry:
 class _ResourceLog:
     """The changes of one resource, numbered without gaps."""
 
-    __slots__ = ("entries", "first", "forgotten")
+    __slots__ = ("entries", "first", "forgotten", "room")
 
     def __init__(self, forgotten: int) -> None:
         self.entries: deque[HistoryEntry] = deque()
         self.first = 0
+        self.room = _KEPT_MIN
         self.forgotten = forgotten
         """The revision up to which changes have been dropped."""
 
@@ -91,11 +95,14 @@ class WatchHistory:
         """The revision at which the history of all resources starts."""
         return self._start_revision
 
-    def add(self, revision: int, update: Update, origin: ChangeOrigin = UNKNOWN) -> None:
-        """Append a change that has just been applied to the cache."""
+    def add(
+        self, revision: int, update: Update, origin: ChangeOrigin = UNKNOWN, objects: int = KEPT_MAX
+    ) -> None:
+        """Append a change that has just been applied to a cache with so many of its `objects`."""
         log = self._log_of(kind_of(update.key))
         log.entries.append(HistoryEntry(revision, update, origin))
-        if len(log.entries) > self._kept_max:
+        log.room = max(log.room, _KEPT_PER_OBJECT * objects)
+        if len(log.entries) > min(log.room, self._kept_max):
             log.forgotten = log.entries.popleft().revision
             log.first += 1
 
