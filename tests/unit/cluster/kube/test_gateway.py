@@ -250,3 +250,22 @@ async def test_a_route_keeps_the_status_of_another_controller(plane):
     await create_gateway(plane)
     first, second = plane.view.value(ROUTE)["status"]["parents"]
     assert (first, reasons(second)) == (foreign, ACCEPTED)
+
+
+@pytest.mark.release
+async def test_256_listeners_and_a_path_of_400_characters_are_served(plane):
+    for number, count in enumerate([64, 64, 64, 64, 1]):
+        ports = range(1000 + 64 * number, 1000 + 64 * number + count)
+        listeners = ", ".join(f"{{name: l{port}, port: {port}, protocol: HTTP}}" for port in ports)
+        spec = f"gatewayClassName: nginx, listeners: [{listeners}]"
+        await create(plane, f"{GATEWAY}{number}", spec)
+    statuses = [plane.view.value(f"{GATEWAY}{number}")["status"] for number in range(5)]
+    assert [reasons(status)["Accepted"] == "Accepted" for status in statuses] == [
+        *[True] * 4,
+        False,
+    ]
+    path = "/".ljust(400, "a")
+    rule = f"{{matches: [{{path: {{value: {path}}}}}], {TO_WEB}}}"
+    await create(plane, ROUTE, f"parentRefs: [{{name: edge3}}], rules: [{rule}]")
+    assert route_reasons(plane) == ACCEPTED
+    assert path in nginx_config(plane)

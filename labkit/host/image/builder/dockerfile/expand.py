@@ -33,6 +33,7 @@ class _Expander:
         self.variables = variables
         self.escape = escape
         self.depth = depth
+        self.keeps_spaces = depth > 0
         self.at = 0
         self.words: list[str] = []
         self.word = ""
@@ -53,7 +54,7 @@ class _Expander:
                     self._add(self.text[self.at])
                     self.at += 1
             elif character.isspace():
-                self.word += character if self.depth else ""
+                self.word += character if self.keeps_spaces else ""
                 self._end_word()
                 self.at += 1
             else:
@@ -221,7 +222,7 @@ class _SingleWordExpander(_Expander):
         return
 
     def run(self) -> None:
-        self.depth = max(self.depth, 1)  # keep spaces
+        self.keeps_spaces = True
         super().run()
 
 
