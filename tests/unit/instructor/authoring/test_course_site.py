@@ -193,7 +193,7 @@ def test_a_marked_question_leads_to_its_part_and_names_its_drill(own_course):
     mark(CHAPTER, "#| answers kube-quota: Why | is <b>it</b> Pending?")
     mark(Path("notebooks/31-walrus.ipynb"), "#| answers: What is a walrus?")
     assert course(f"site {OUT} --no-run") == 0
-    page = (OUT / "docs/questions.html").read_text()
+    page = (OUT / "topics/questions.html").read_text()
     assert "Why | is <b>it</b> Pending? (30.1)" in text_of(page)
     assert "<code>kube-quota</code>" in page
     assert "walrus" not in page

@@ -15,7 +15,7 @@ from labkit.practice.drills.catalog import FAULTS
 from labkit.records.course.course_config import Course
 from labkit.records.course.markdown import escape_markdown
 
-QUESTIONS = "docs/questions.md"
+QUESTIONS = "topics/questions.md"
 _HEAD = """# Questions
 
 Each question leads to the part of the course that shows its answer.
