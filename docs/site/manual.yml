@@ -9,6 +9,7 @@
     - notebooks/leaving-the-lab.md
     - notebooks/glossary.md
     - docs/lesson-labs.md
+    - docs/questions.md
     - docs/troubleshooting.md
     - docs/upgrading.md
     - CHANGELOG.md

@@ -7,12 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from docs.reference import magics_page, tutorial_page, with_hours, with_signatures
+from docs.reference import magics_page, questions_page, tutorial_page, with_hours, with_signatures
 from labkit.base.lab.daemon_config import KEYS
 from labkit.base.manual import manual_page
 from labkit.cli import COMMANDS
 from labkit.jupyter.magics.lab import SUBCOMMANDS
 from labkit.lessons.checks.state.world import World
+from labkit.lessons.outline.lesson import part_places
+from labkit.records.course.notebook_file import read_document
 from labkit.views import VIEWS
 from tests.support.public_names import PUBLIC_MODULES
 
@@ -25,6 +27,11 @@ PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *SAMPLES])
 def test_the_magics_page_matches_the_generated_reference() -> None:
     """To update the page: `python -m docs.reference > docs/magics.md`."""
     assert (ROOT / "docs/magics.md").read_text(encoding="utf-8") == magics_page()
+
+
+def test_the_questions_are_those_of_the_chapters() -> None:
+    """To update the page: `python -m docs.reference questions > docs/questions.md`."""
+    assert (ROOT / "docs/questions.md").read_text(encoding="utf-8") == questions_page()
 
 
 def test_the_tutorial_is_the_tour() -> None:
@@ -86,6 +93,8 @@ def prose(page: Path) -> str:
 
 def anchors(page: Path) -> set[str]:
     """Return the anchors that GitHub derives from a page's headings."""
+    if page.suffix == ".ipynb":  # those of the site
+        return {f"part-{place[3:]}" for place in part_places(read_document(page)["cells"])}
     headings = re.findall(r"(?m)^#+ (.+)", prose(page))
     return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
