@@ -316,7 +316,7 @@ def needs_fast_disk(world: Attempt) -> Verdict:
 def is_monitored(world: Attempt) -> Iterator[Verdict]:
     pod, monitor = world.pod("outlet"), outlet_containers(world, "busybox")[0]
     statuses = dig(pod, "status", "containerStatuses", default=[])
-    status = next((status for status in statuses if status["name"] == monitor), {})
+    status: dict[str, Any] = next((status for status in statuses if status["name"] == monitor), {})
     ended = dig(status, "state", "terminated") or dig(status, "lastState", "terminated") or {}
     hint = "Its command must never end. `watch` repeats the command that follows it."
     if ended.get("exitCode", 0) >= 126:

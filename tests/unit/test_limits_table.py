@@ -6,7 +6,7 @@ from operator import attrgetter
 from pathlib import Path
 
 MANUAL = Path(__file__).parents[2] / "docs/differences.md"
-UNITS = {"": 1, " kB": 1000, " MiB": 1 << 20, " GiB": 1 << 30}
+UNITS = {"": 1, " kB": 1000, " MiB": 1 << 20, " GiB": 1 << 30, " TiB": 1 << 40}
 # The start of each row, and the constants of its numbers, as MODULE:NAME or as :NAME for the same.
 ROWS = {
     "a manifest": "base.files.text_files:FILE_BYTES_MAX",
@@ -19,6 +19,8 @@ ROWS = {
     "a Dockerfile": """base.files.text_files:DOCKERFILE_BYTES_MAX
         host.image.builder.dockerfile.parser:_MAX_STAGES""",
     "the secrets": "commands.docker.image.build_secrets:_BYTES_MAX",
+    "the context": """daemon.api.docker.buildkit.file_sync:_ENTRIES_MAX :_FILE_BYTES_MAX
+        daemon.api.docker.buildkit.solve:_PATTERNS_MAX""",
     "an archive for": "host.image.save_load:_MAX_MEMBERS",
     "a request to the Engine": "daemon.http.call:JSON_BODY_BYTES_MAX :_DEPTH_MAX",
     "a request to the Kubernetes": "daemon.kube.apiserver.request_info:_BODY_MAX",
