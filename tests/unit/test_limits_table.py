@@ -45,6 +45,8 @@ ROWS = {
     "a roster": "instructor.gradebook.lms.sheet:_MAX_BYTES",
     "a download": "instructor.gradebook.review.inbox:_MAX_DOWNLOAD_BYTES",
     "a published course": "lessons.copy.origin:_MAX_BYTES",
+    "a use that": """practice.project.start.recorder:EXCHANGES_MAX :BODY_MAX
+        practice.project.start.search:_DEPTH_MAX""",
     "a project": """grading.submissions.uploads:PROJECT_LIMITS.size :PROJECT_LIMITS.files
         practice.project.runner:COMMAND_S""",
 }
