@@ -190,6 +190,12 @@ def code_of(cells):
     return [cell["id"] for cell in cells if cell["cell_type"] == "code"]
 
 
+def would_replace_the_edited_file(step, earlier_cells):
+    """Return whether an earlier answer writes the whole file that its task now has to edit."""
+    [earlier] = [source_of(cell) for cell in earlier_cells if cell["id"] == step.id]
+    return bool(step.edited_file) and f"%%writefile {step.edited_file}" in earlier
+
+
 def updated_cell(step, answer, earlier_cells):
     """Return an answered cell after an update. A task that gives nothing keeps the earlier cell."""
     if re.fullmatch(r"# Task .*\n____", step.shown):
@@ -219,7 +225,9 @@ def test_an_update_keeps_every_answer_output_prediction_and_tick(finished, tmp_p
         words = " ".join(" ".join(sources.values()).split())
         for cell_id, answer in ids["answers"].items():
             assert " ".join(answer.split()) in words
-            if cell_id in gaps:
+            if cell_id in gaps and would_replace_the_edited_file(gaps[cell_id], before[name]):
+                assert sources[cell_id] == gaps[cell_id].shown  # the answer is in a note
+            elif cell_id in gaps:
                 assert sources[cell_id] == updated_cell(gaps[cell_id], answer, before[name])
         for step in lesson.steps:
             if step.question_id in ids["%%ask"] and step.expected and not step.needs:
@@ -251,8 +259,8 @@ def test_own_answers_stay_in_their_gaps_or_become_notes(commit, tmp_path, monkey
                 assert progress.finished(lesson, part, step_ids) != is_new, part.title
         for step_id, answer in answers.items():
             [cell] = [cell for cell in cells if answer in source_of(cell)]
-            replaces_a_given_file = step_id == "530d809c" and commit not in since("0.6.0")  # 26.2
-            if step_id in lesson.retired or steps[step_id].gap is None or replaces_a_given_file:
+            has_no_gap = step_id in lesson.retired or steps[step_id].gap is None
+            if has_no_gap or would_replace_the_edited_file(steps[step_id], before[name]):
                 assert cell["cell_type"] == "markdown"
             else:
                 assert cell["id"] == step_id
