@@ -209,6 +209,8 @@ class Checker:
         """Accept a step that was solved outside its cell, or else show nothing and return False."""
         if step.gap is None or not step.gap.checks or self._unapplied_files(step):
             return False
+        if self._was_prepared(step):  # the file or the object is then labkit's own answer
+            return False
         is_met = self._judge_state(step, step.gap, wait=False).is_met
         if is_met:
             show(Card("met", f"You solved {step.title} outside its cell."), _accepted(step))
