@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from itertools import groupby
+from itertools import groupby, pairwise
 from pathlib import Path
 from urllib.parse import quote
 
@@ -128,7 +128,7 @@ def _upcoming(navigation: Navigation, route: list[ContentsLine]) -> ContentsLine
         if (
             not entry
             or entry.chapter == route[start].chapter
-            or _is_reached(navigation, route, entry)
+            or _is_reached(navigation, route, entry, route[start].chapter.number)
         ):
             return entry
     return _first_open(route, start)
@@ -139,9 +139,18 @@ def _first_open(route: list[ContentsLine], start: int) -> ContentsLine | None:
     return next((entry for entry in ahead if not entry.done and not entry.is_optional), None)
 
 
-def _is_reached(navigation: Navigation, route: list[ContentsLine], entry: ContentsLine) -> bool:
-    """Return whether the learner has begun the last prerequisite of an entry's chapter."""
+def _is_reached(
+    navigation: Navigation, route: list[ContentsLine], entry: ContentsLine, current: str
+) -> bool:
+    """Return whether the learner has begun the last prerequisite of an entry's chapter.
+
+    The `current` chapter may have been taken early, so the one before it counts if that is
+    required too: 26 needs 23 and 25, and 25 alone does not lead there.
+    """
     required = navigation.prerequisites(entry.chapter.number)
+    before = dict(pairwise(reversed(dict.fromkeys(part.chapter.number for part in route))))
+    if before.get(current) in required:
+        required = [number for number in required if number != current]
     parts = [part for part in route if part.chapter.number in required]
     return not parts or any(part.done for part in parts if part.chapter == parts[-1].chapter)
 
