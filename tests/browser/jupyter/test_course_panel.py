@@ -12,7 +12,8 @@ from labkit.lessons.progress.store import record_last_part, record_part
 from labkit.lessons.tutor.chapter_checks import load_lesson
 from labkit.records.course.answers_directory import answers_of_copy
 from tests.browser.conftest import TOKEN, running_lab
-from tests.support.browser.panel import NOTEBOOK, Learner, let_a_day_pass
+from tests.support.browser.panel import NOTEBOOK, Learner
+from tests.support.review import let_a_day_pass
 
 CONTAINERS = """
 %docker run -d --name web -p 80 busybox sh -c 'echo "<b>up</b>" | tee index.html; exec httpd -f'

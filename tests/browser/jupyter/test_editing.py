@@ -9,7 +9,7 @@ from labkit.lessons.copy.learner_copy import copy_course
 from labkit.lessons.outline.lesson import read_lesson
 from labkit.lessons.tutor.questions import question_of
 from labkit.records.course.files import chapter_document
-from tests.support.browser.panel import let_a_day_pass
+from tests.support.review import let_a_day_pass
 
 CONTENT = "window.jupyterapp.shell.currentWidget.content"
 SOURCE = f"({CONTENT}.activeCell ?? {CONTENT}).model.sharedModel.source"

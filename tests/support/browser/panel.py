@@ -1,9 +1,5 @@
 """JupyterLab with the course panel, on a laptop's screen."""
 
-from labkit.lessons.progress.review import DAY_S
-from labkit.lessons.progress.store import choice_times
-from labkit.records.course.answers import record
-from labkit.records.course.answers_directory import answers_of_copy
 from tests.browser.conftest import ARTIFACTS, TOKEN, Page
 from tests.support.browser.audit import audit
 
@@ -11,13 +7,6 @@ NOTEBOOK = "window.jupyterapp.shell.currentWidget.content"
 IS_HELD = "({model}) => model.outputs.toJSON().some(({metadata}) => metadata?.labkit?.held)"
 LAPTOP = {"width": 1366, "height": 650}
 """What a browser leaves to the page on a screen of 1366 × 768."""
-
-
-def let_a_day_pass(copy):
-    """Date the answers in a course copy back, so that the wrong ones are due for review."""
-    with answers_of_copy(copy):
-        for key, chosen_at in choice_times().items():
-            record(f"chosen-at:{key}", chosen_at - DAY_S, exercise="notebook")
 
 
 class Learner(Page):

@@ -25,7 +25,7 @@ from labkit.records.course.private_content import public_document
 from labkit.records.course.upgrade_marks import upgrade_exercise
 from tests.support.releases import RELEASES, extract
 
-CORRECTED_SINCE: set[str] = set()
+CORRECTED_SINCE = {"17-services", "20-capstone", "21-access-control"}
 """Our exercises that have changed on purpose since they were converted."""
 CHECKS = "from labkit.checks import check\n@check(title='a', cell='a')\ndef a(world): return True\n"
 

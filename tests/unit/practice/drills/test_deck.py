@@ -11,6 +11,7 @@ from labkit.lessons.progress.store import expected_for
 from labkit.lessons.tutor.questions import question_of
 from labkit.practice.drills.deck import answer_card, next_card
 from labkit.records.course.files import chapter_document
+from tests.support.review import let_a_day_pass
 
 pytestmark = pytest.mark.long
 
@@ -29,6 +30,8 @@ def test_a_wrong_prediction_returns_with_its_manifest_and_counts_once(tmp_path, 
     with pytest.raises(NotFound):
         answer_question(path, step.question_id, "none of them")
 
+    assert "card" not in next_card(copy, paths)
+    let_a_day_pass(copy)
     card = next_card(copy, paths)["card"]
     assert "nodeSelector:" in str([card["context"], card["experiment"]])
     assert step.explanation[:40] not in str(card)
@@ -57,6 +60,7 @@ def test_the_first_answer_to_a_why_question_decides_whether_it_returns(tmp_path,
     for choice in (wrong, missed.expected):
         answer_question(path, missed.id, choice)
 
+    let_a_day_pass(copy)
     deck = next_card(copy, paths)
     assert (deck["due"], deck["card"]["text"]) == (1, missed.question)
     assert missed.feedback[wrong] not in str(deck)
