@@ -154,7 +154,8 @@ def _npm_package(name, version, tarball):
     manifest = {"name": name, "version": version}
     manifest["dist"] = {"tarball": f"https://{url}", "integrity": integrity}
     page = {"name": name, "dist-tags": {"latest": version}, "versions": {version: manifest}}
-    return {url: tarball, f"{NPM}/{name}": json.dumps(page).encode()}
+    escaped = name.replace("/", "%2f")  # as npm asks for a name with a scope
+    return {url: tarball, f"{NPM}/{escaped}": json.dumps(page).encode()}
 
 
 def _npm(_cache):

@@ -10,7 +10,8 @@ do. An item may be skipped only for a stated reason; the exit status is 1 if any
 The item workshop walks only that route's parts, in its order, in one new copy of the course.
 
 Behind the mock internet, the table also has each item's counted pulls and downloaded megabytes, and
-the items network:cut and network:connect change the connection for those that follow.
+the items network:cut and network:connect change the connection for those that follow. The item
+images:fetch prepares for work without a network, as a student does.
 """
 
 import argparse
@@ -30,6 +31,7 @@ from pathlib import Path
 from labkit.base.dockerapi.labels import STAND_IN_LABEL
 from labkit.base.kubeapi.programs import UPSTREAM_NEED, installed_programs
 from labkit.client import ensure_daemon
+from labkit.client.spawn import daemon_environment
 from labkit.host.isolation.cgroups import find_layout
 from labkit.lessons.checks.report import MIME_TYPE
 from labkit.lessons.copy.learner_copy import choose_route, copy_course
@@ -205,6 +207,10 @@ def run_item(item, paths, is_online):
         control(argument)
         return "done", []
     ensure_daemon(paths)
+    if item == "images:fetch":
+        fetch = [sys.executable, "-m", "labkit.cli", "images", "fetch"]
+        subprocess.run(fetch, env=daemon_environment(paths), stdout=sys.stderr, check=True)
+        return "done", []
     with tempfile.TemporaryDirectory() as directory:
         try:
             result = IN_THE_LAB[kind](argument, paths, Path(directory))
