@@ -16,7 +16,7 @@ from labkit.cluster.control.view import kind_of
 KEPT_MAX = 20_000
 _KEPT_MIN = 1_000
 _KEPT_PER_OBJECT = 20
-"""Enough for a rollout of all objects. A small cluster thus stops growing after a few dozen."""
+"""Enough for a rollout of all objects, while a small cluster keeps little."""
 
 
 class ChangeOrigin(NamedTuple):
