@@ -53,7 +53,7 @@ def _verify(user: User, directory: Path) -> None:
         user.say(f"{FILE} still lacks {missing}. Fill that in, or delete the file and start again.")
         return
     read_application(directory)
-    user.say(f"{FILE} describes it. To describe it anew, delete that file.")
+    user.say(f"{FILE} describes it. To describe it again, delete that file.")
 
 
 def _report(user: User, directory: Path, description: Description) -> None:

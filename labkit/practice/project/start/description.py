@@ -21,7 +21,7 @@ from labkit.load.application import EXAMPLES, FILE, parse_application
 STAND_INS = {"image": "app", "service": "app", "port": 80, "health": "/"}
 """Values for the required keys, with which the others can be validated before these are known."""
 _HEADING = "# What labkit's project checks and `labkit load` need to know of this application.\n"
-_UNFINISHED = "# Unfinished ({}). Until you edit it, `labkit project start` writes it anew.\n"
+_UNFINISHED = "# Unfinished ({}). Until you edit it, `labkit project start` writes it again.\n"
 _CHECKSUM = re.compile(rb"# Unfinished \((\w{12})\)[^\n]*\n(.*)", re.DOTALL)
 _COMMENTS = {
     "image": "the name of its image, in manifests and stack files",
