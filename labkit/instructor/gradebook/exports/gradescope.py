@@ -31,13 +31,13 @@ class GradescopeResults(TypedDict):
 
 
 def gradescope_results(row: Grade) -> GradescopeResults:
-    """Return the document. Gradescope requires a score, so an open case gets a provisional 0."""
+    """Return the document. Gradescope requires a score, so an undecided or missing one is 0."""
     view = report_view(row, "")
     lines = [view["reason"], view["adjustments"], row.comment, *row.notes]
     lines += [f"cell {trouble['cell']}: {trouble['error']}" for trouble in row.troubles]
     score = None if row.is_undecided else row.score
     if score is None:
-        lines.insert(0, "The 0 is provisional: an instructor must review this submission.")
+        lines.insert(0, "The 0 is not final: an instructor must review this submission.")
     checks = row.checks if score is not None else []
     tests = [_test(number, entry) for number, entry in enumerate(checks, 1)]
     for number, answer in enumerate(row.written, 1):

@@ -18,7 +18,7 @@ FAILED = "failed"
 ABSENT = "nothing was handed in"
 """The reason of a student who is on the roster only."""
 UNSEEN = "have work on the platform that no download has had"
-UNMARKED = "a written answer is not marked yet, so the score is provisional"
+UNMARKED = "a written answer is not marked yet, so the score is not final"
 _ALWAYS_IN_DOUBT = {
     *(ReasonKind.NO_MARK, ReasonKind.WITHDRAWN, ReasonKind.OUTDATED, ReasonKind.DECISION),
     *(ReasonKind.PENALTY, ReasonKind.DRAFT, ReasonKind.ROSTER),

@@ -344,8 +344,8 @@ def _with_written_answers(row: Grade, record: Record) -> Grade:
     row = replace(row, written=written, max=maximum)
     if row.score is None:
         return row
-    is_provisional = row.unmarked and row.status in ("ok", "partial", FAILED, "blank")
-    status = "unmarked" if is_provisional else row.status
+    is_unmarked = row.unmarked and row.status in ("ok", "partial", FAILED, "blank")
+    status = "unmarked" if is_unmarked else row.status
     return replace(row, status=status, score=round(row.score + row.written_score, 6))
 
 

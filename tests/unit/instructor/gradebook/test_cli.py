@@ -448,4 +448,4 @@ def test_the_gradescope_recipe_writes_its_results_when_the_grader_cannot_run(tmp
     assert subprocess.run(["sh", "-c", script], cwd=tmp_path, capture_output=True).returncode
     results = json.loads((tmp_path / "results/results.json").read_text())
     assert results["score"] == 0
-    assert "provisional" in results["output"]
+    assert "not final" in results["output"]

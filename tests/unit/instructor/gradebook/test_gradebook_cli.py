@@ -138,15 +138,15 @@ def test_gradescope_needs_the_student_if_there_are_several(gradebook):
     assert gradebook("gradescope", "1") == ["grades/results.json"]
     document = json.loads(Path("grades/results.json").read_text())
     assert document["tests"][0]["status"] == "failed"
-    assert "provisional" not in document["output"]
+    assert "not final" not in document["output"]
 
 
-def test_gradescope_gets_a_provisional_zero_for_a_case_that_needs_a_person(grades, gradebook):
+def test_gradescope_gets_a_zero_that_is_not_final_for_a_case_that_needs_a_person(grades, gradebook):
     save(grades, result(student="bo", status="forbidden"))
     gradebook("gradescope", "bo")
     document = json.loads(Path("grades/results.json").read_text())
     assert (document["score"], document["tests"]) == (0, [])
-    assert "provisional" in document["output"]
+    assert "not final" in document["output"]
 
 
 def test_report_names_its_two_files(grades, gradebook):

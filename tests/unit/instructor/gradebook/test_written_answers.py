@@ -116,7 +116,7 @@ def test_a_mark_by_hand_replaces_only_the_checks(classroom):
     assert (classroom.scores, classroom.review) == ({"ada": "7"}, {})
 
 
-def test_a_sheet_gets_no_provisional_mark(classroom):
+def test_a_sheet_gets_no_mark_that_is_not_final(classroom):
     ask(classroom)
     hand_in(classroom, ada="One.", bo="Two.")
     mark("ada", points="1")
