@@ -5,7 +5,7 @@ python -m docs.reference tutorial > docs/tutorial.md
 python -m docs.reference questions > docs/questions.md
 python -m docs.reference milestones
 python -m docs.reference api docs/python-api.md
-python -m docs.reference hours README.md docs/teaching.md
+python -m docs.reference hours README.md docs/courses.md
 """
 
 # ruff: noqa: E501 - lines of the page
@@ -158,7 +158,7 @@ def with_hours(page: str) -> str:
     """Return a page with the current rows in its table of routes and in its term plan."""
     tables = {
         "route | hours": _route_rows(),
-        "week | full route": _week_rows(),
+        "week | chapters": _week_rows(),
     }
     for header, rows in tables.items():
         if table := re.search(rf"(?m)^\| {re.escape(header)} .*\n.*\n((?:\|.*\n)*)", page):

@@ -41,10 +41,10 @@ def test_the_tutorial_is_the_tour() -> None:
 
 @pytest.mark.parametrize(
     ("name", "hours", "rounding"),
-    [("README.md", r"(?<=\| )\d+(?= \|)", 1), ("docs/teaching.md", r"(?<=\| )\d+\.\d(?= \|)", 0.5)],
+    [("README.md", r"(?<=\| )\d+(?= \|)", 1), ("docs/courses.md", r"(?<=\| )\d+\.\d(?= \|)", 0.5)],
 )
 def test_the_hours_are_those_of_the_course(name: str, hours: str, rounding: float) -> None:
-    """To update the pages: `python -m docs.reference hours README.md docs/teaching.md`.
+    """To update the pages: `python -m docs.reference hours README.md docs/courses.md`.
 
     A few minutes can change how a sum is rounded, so the hours may be off by one such step.
     """

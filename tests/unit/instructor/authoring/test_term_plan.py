@@ -58,7 +58,7 @@ def test_the_weeks_add_up_to_the_route_and_none_is_far_from_the_average(route, p
 
 
 def test_the_manual_gives_the_workshop_the_hours_of_the_table_of_routes():
-    page = (COURSE.root / "docs/teaching.md").read_text(encoding="utf-8")
+    page = (COURSE.root / "docs/courses.md").read_text(encoding="utf-8")
     assert f"in about {rounded_hours(minutes_on('workshop')):g} hours plus breaks" in page
 
 
