@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, Unavailable
+from labkit.base.lab.modes import describe_mode
 from labkit.base.lab.start_options import record_start_options
 from labkit.client.selection import Selection
 from labkit.commands.grammar.dispatch import dispatch, one_of
@@ -32,7 +33,7 @@ TABLE = Tree(
             flags="""
 --group string       | As root: let this group use the Docker socket, which gives its members root access
 --kernel string      | own: run the lab in its own kernel; machine: use this machine's. By default, own only if necessary
---mode string        | Use this mode instead of detecting it: rootful, rootless or hollow
+--mode string        | Use this mode instead of detecting it: rootful, rootless, or hollow for a lab without containers
 --offline            | Simulate the internet even if a real network is available
 --publish-on string  | Also bind published ports to this address of the machine; 0.0.0.0 means all, and none not even loopback
 --userns-remap string | As root: map container users to unprivileged IDs, those of USER[:GROUP] or default
@@ -208,7 +209,7 @@ def up(call: Call) -> None:
 
 def _mode(lab_status: dict[str, Any]) -> str:
     if lab_status.get("kernel") != "own":
-        return str(lab_status["mode"])
+        return describe_mode(lab_status["mode"])
     return f"{lab_status['mode']} in a kernel of its own because {lab_status['kernel_reason']}"
 
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import Unsupported
+from labkit.base.lab.modes import describe_mode
 from labkit.base.lab.paths import LabPaths
 from labkit.base.network.local_peer import keep_machine_view
 
@@ -55,7 +56,8 @@ def prepare_machine(paths: LabPaths, mode: str) -> Machine:
     capabilities = probe(paths)
     if mode not in ("auto", capabilities.mode, "hollow"):
         raise Unsupported(
-            f"cannot run in {mode} mode: this machine supports {capabilities.mode} mode",
+            f"cannot run in {mode} mode: on this machine, the lab runs "
+            + describe_mode(capabilities.mode),
             hint="`labkit doctor` shows what is missing",
         )
     if "hollow" in (mode, capabilities.mode):

@@ -24,7 +24,7 @@ class HollowRuntime:
     def __init__(self, cgroups: CgroupDriver, explanation: str = "See `labkit doctor`.") -> None:
         self.cgroups = cgroups
         # Docker's API has no field for a hint, so the next step is part of the message.
-        self._refusal = f"cannot start a process: this lab runs in hollow mode. {explanation}"
+        self._refusal = f"cannot start a process: this lab runs without containers. {explanation}"
 
     async def start(self, *_: Any, **__: Any) -> NoReturn:
         """Raise Unsupported."""

@@ -136,7 +136,7 @@ class BoxRegistry:
         """Start a box on the lab host. Raises Conflict when the name is taken."""
         if self.host is None:
             raise Unsupported(
-                "cannot create a box: this lab has no host (hollow mode)",
+                "cannot create a box: this lab runs without containers",
                 hint="`labkit doctor` shows what is missing on this machine",
             )
         if _NAME.match(name) is None:

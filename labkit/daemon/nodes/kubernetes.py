@@ -598,7 +598,7 @@ def _requested_size(size: _ClusterSize, *, is_upstream: bool, is_hollow_lab: boo
             "several control planes" if size.control_planes > 1 else "the upstream control plane"
         )
         raise InvalidParameter(
-            f"cannot start {planes}: a hollow lab has no real nodes",
+            f"cannot start {planes}: a lab without containers has no real nodes",
             hint="`labkit doctor` shows what real nodes need",
         )
     if is_hollow_lab:  # nothing runs in it, nor on its nodes

@@ -179,7 +179,7 @@ async def _find_in_cluster(
     await subject.resolve(parse_name(options.service), options.request.path, options.host)
     kube_nodes = _KubeNodes([row["name"] for row in (await cluster.status())["nodes"]], nodes)
     if not kube_nodes.origins():
-        raise Unsupported("no node of the cluster has a network: hollow pods cannot serve requests")
+        raise Unsupported("cannot send requests: every node of the cluster is hollow or down")
     return subject, kube_nodes
 
 
@@ -193,7 +193,9 @@ async def _find_in_compose(
         host = _ComposeHost(DEFAULT_NODE, lab.engine, lab.membership.namespace, nodes)
     project = await find_project(host, name, options.project)
     if not host.origins():
-        raise Unsupported("this lab has no network: hollow containers cannot serve requests")
+        raise Unsupported(
+            "cannot send requests: the node is down, or the lab runs without containers"
+        )
     return ComposeSubject(host, project, name, host.node, "127.0.0.1"), host
 
 

@@ -11,6 +11,7 @@ from html import escape
 from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, Unsupported
+from labkit.base.lab.modes import describe_mode
 from labkit.base.lab.paths import LabPaths
 from labkit.base.output.sanitize import for_terminal
 from labkit.client import ownership
@@ -104,7 +105,7 @@ def _other_engines_note(number: str) -> str:
 def describe(status: Mapping[str, Any]) -> list[str]:
     """Return short phrases for the mode, limits and images in a GET /v1/status response."""
     where = " in a kernel of its own" if status.get("kernel") == "own" else ""
-    parts = [f"{status['mode']}{where}"]
+    parts = [describe_mode(status["mode"]) + where]
     limits = status.get("limits", ())
     holding = [limit["name"] for limit in limits if limit["holds"] or limit.get("is_sampled")]
     parts.append(f"limits that hold: {', '.join(holding) or 'none'}")

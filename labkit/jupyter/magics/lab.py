@@ -9,6 +9,7 @@ from html import escape
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, LabkitError, Unavailable
+from labkit.base.lab.modes import describe_mode
 from labkit.cli.subcommand_help import HELP_WORDS, help_arguments, overview, suggest
 from labkit.cli.subcommands import ENTRIES, load_handler
 from labkit.commands.surface import Table
@@ -362,7 +363,7 @@ def run_up(notebook: NotebookKernel, words: list[str], surface: NotebookSurface)
     if notice := stop_if_outdated(notebook.selection.paths):
         surface.out(f"labkit: {notice}\n")
     status = notebook.lab().json("GET", "/v1/status")
-    surface.out(f"labkit is up ({status['mode']}, pid {status['pid']}).\n")
+    surface.out(f"labkit is up ({describe_mode(status['mode'])}, pid {status['pid']}).\n")
     return 0
 
 

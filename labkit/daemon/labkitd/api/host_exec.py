@@ -100,7 +100,7 @@ async def _spawn(
 ) -> asyncio.subprocess.Process:
     if lab.host is None:
         raise Unsupported(
-            "there is no lab host to run on (hollow mode)",
+            "cannot run the command: a lab without containers has no lab host",
             hint="`labkit doctor` shows what is missing on this machine",
         )
     from labkit.host.isolation.anchor import host_command

@@ -141,7 +141,7 @@ class Membership:
 
         host = self._host.namespaces
         if host is None:
-            raise OSError("a hollow lab has no network between nodes")
+            raise OSError("a lab without containers has no network between nodes")
         return NamespaceWorker.run_nowait(
             host.net, lambda: socket.socket(family, socket.SOCK_STREAM)
         )
@@ -244,7 +244,7 @@ class Membership:
             token = str(body.get("JoinToken") or "")
             read_token(token)
             if self._host.namespaces is None:
-                raise Unsupported("cannot join a swarm: a hollow lab has only one host")
+                raise Unsupported("cannot join a swarm: a lab without containers has only one host")
             record = self._addresses(body)
             node_settings = {
                 "availability": body.get("Availability") or "active",

@@ -56,7 +56,7 @@ class TaskFiles:
         if not files:
             return []
         if self._host is None:
-            raise Unsupported("a hollow host cannot mount secrets and configs")
+            raise Unsupported("a lab without containers cannot mount secrets and configs")
         rendered = {
             file.key: render_template(content, task, self._hostname, data)
             for file in files

@@ -235,7 +235,7 @@ class Overlays:
         """
         endpoints: dict[str, Any] = {}
         if attachments and self._host is None:
-            raise Unsupported("a hollow host has no network to other nodes")
+            raise Unsupported("a lab without containers has no network to other nodes")
         for attachment in attachments:
             identifier = attachment["Network"]["ID"]
             address = attachment["Addresses"][0].partition("/")[0]

@@ -39,10 +39,10 @@ def test_a_hollow_lab_pulls_and_creates_but_starts_nothing(folder: Path) -> None
         before = set(os.listdir("/proc"))
         result = lab.docker("run", "--name", "husk", "busybox", "sleep", "1d")
         assert result.returncode == 125
-        assert "cannot start a process: this lab runs in hollow mode" in result.stderr
+        assert "cannot start a process: this lab runs without containers" in result.stderr
         assert lab.ok("ps", "-a", "--format", "{{.Names}} {{.State}}") == "husk created\n"
         status, answer = lab.request("POST", "/v1/boxes", {"name": "box"}, lab=True)
-        assert (status, "hollow mode" in answer["message"]) == (501, True)
+        assert (status, "without containers" in answer["message"]) == (501, True)
         _, status_body = lab.request("GET", "/v1/status", lab=True)
         assert status_body["mode"] == "hollow"
         assert not any(

@@ -142,7 +142,7 @@ def test_swarm_and_kubernetes_clusters_survive_a_move(lab):
 @pytest.mark.slow
 def test_a_hollow_labs_images_are_there_when_it_gets_a_kernel():
     with lab_for_pods() as outer, pod(outer, "pod") as visitor:
-        assert "hollow" in visitor.ok(*LABKIT, "up", "--kernel", "machine")
+        assert "(without containers," in visitor.ok(*LABKIT, "up", "--kernel", "machine")
         visitor.ok(*LABKIT, "docker", "pull", "-q", "busybox")
         visitor.ok(*LABKIT, "docker", "tag", "busybox", "mine")
         visitor.ok(*LABKIT, "down")

@@ -145,7 +145,7 @@ def test_a_pod_without_ptrace_is_hollow_and_says_so(lab, tmp_path):
     policy.write_text(json.dumps(NO_CONTAINERS_NO_PTRACE))
     with pod(lab, "bare", f"--security-opt=seccomp={policy}") as bare:
         output = bare.ok(*LABKIT, "up")
-        assert "hollow" in output
+        assert "(without containers," in output
         assert "ptrace" in output
         bare.ok(*LABKIT, "down")
 

@@ -84,7 +84,7 @@ def test_cached_files_belong_to_the_root_of_a_remapped_container(internet):
 
 def test_a_lessons_lab_starts_with_the_options_of_labkit_up_until_labkit_down(internet):
     internet.labkit("up", "--mode=hollow", "--offline")
-    assert "(hollow," in labkit_in(internet, "1", "up")
+    assert "(without containers," in labkit_in(internet, "1", "up")
     assert "Stand-in: " in labkit_in(internet, "1", "docker pull busybox")
     internet.labkit("down")
     assert "(rootful," in labkit_in(internet, "2", "up")

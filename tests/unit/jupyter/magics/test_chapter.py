@@ -115,7 +115,7 @@ def test_the_first_cell_reports_an_unreachable_lab(
 
 
 def test_the_details_name_the_mode_and_a_kernel_of_its_own() -> None:
-    assert chapter.describe({"mode": "hollow"}) == ["hollow", "limits that hold: none"]
+    assert chapter.describe({"mode": "hollow"}) == ["without containers", "limits that hold: none"]
     assert chapter.describe({"mode": "rootful", "kernel": "own"})[0].endswith("kernel of its own")
 
 
