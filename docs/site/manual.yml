@@ -28,6 +28,7 @@
     - docs/python-api.md
 - Developers:
     - docs/applications.md
+    - docs/application-reference.md
 - Explorers:
     - docs/tutorial.md
     - docs/magics.md

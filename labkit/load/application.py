@@ -8,7 +8,7 @@
     write = 'POST /orders {"item": "{{id}}"}'
     read = "/orders/{{response.id}}"
 
-docs/applications.md lists every key.
+docs/application-reference.md lists every key.
 """
 
 from __future__ import annotations
