@@ -1,4 +1,4 @@
-"""Another upload, another correction, another click: docs/gradebook.md and docs/teaching.md."""
+"""Another upload, another correction, another click: docs/gradebook.md and docs/courses.md."""
 
 import os
 import shutil

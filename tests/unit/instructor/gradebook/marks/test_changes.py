@@ -1,4 +1,4 @@
-"""Grading the same files again: what is recorded, noted and reviewed (docs/teaching.md)."""
+"""Grading the same files again: what is recorded, noted and reviewed (docs/courses.md)."""
 
 import pytest
 
