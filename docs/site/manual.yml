@@ -3,6 +3,7 @@
     - About labkit: about.md
     - docs/installing.md
     - docs/students.md
+    - docs/lessons.md
     - docs/practice.md
     - notebooks/project.md
     - notebooks/landscape.md
