@@ -536,7 +536,7 @@ class _Replay:
         given = [cell.source for cell in self.grader.exercise.notebook.code]
         if (records := saved_ids(self.notebook)) is None:
             return upgrade_pasted_ids(self.notebook, given)
-        return RecordedIds(records, lambda: take_inventory(*self._lab.clients()).items, given)
+        return RecordedIds(records, lambda: take_inventory(*self._lab.clients()), given)
 
     def record_outcomes(self) -> None:
         evidence, journal, notebook = self.evidence, self._journal, self.notebook

@@ -76,7 +76,7 @@ def with_kept_points(report: Report, paths: LabPaths) -> Report:
 def _facts(exercise: str, paths: LabPaths) -> dict[str, str]:
     """Return a value for each answer and each object, which changes when the learner changes it."""
     facts = {f"answer {key}": repr(value) for key, value in answers_for(exercise).items()}
-    for item in selected_inventory(paths).items.values():
+    for item in selected_inventory(paths).values():
         if not item.is_managed:
             facts[f"{item.kind} {item.name}"] = item.id + item.version
     return facts

@@ -185,7 +185,7 @@ class ExerciseRecorder(Stage):
             warn_unrecorded(error)
 
     def _take_inventory(self) -> dict[str, Item]:
-        self._objects = selected_inventory(self.lab).items
+        self._objects = selected_inventory(self.lab)
         self._known.update(self._objects)
         return self._objects
 

@@ -96,7 +96,7 @@ class LessonTranscript(Transcript):
             if resume["time"] > max(since, default=0):
                 self.add("resume")
         if text := edited_text(self.root, self.snapshot(paths)):
-            in_files = describe_pasted(text, selected_inventory(self.lab).items.values())
+            in_files = describe_pasted(text, selected_inventory(self.lab).values())
             fields["pasted"] = [*fields.get("pasted", ()), *in_files]
         self.add(kind, id=step, root=str(self.root), **self.context(), **fields)
         return step
@@ -175,6 +175,6 @@ def _surroundings(line: CommandLine, root: Path, lab: LabPaths) -> dict[str, Any
             environment["DOCKER_CONTEXT"] = Path(value).parent.name
         elif name not in ("DOCKER_HOST", "KUBECONFIG", "PWD"):  # the grader has its own
             environment[name] = value
-    pasted = describe_pasted(" ".join(line.argv), selected_inventory(lab).items.values())
+    pasted = describe_pasted(" ".join(line.argv), selected_inventory(lab).values())
     streams = {"stdin": stream(0, root), "stdout": stream(1, root)}
     return {"environment": environment, "pasted": pasted, **streams}

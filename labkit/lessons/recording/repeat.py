@@ -87,7 +87,7 @@ def is_disposable(directory: Path, paths: LabPaths) -> bool:
 def _mounted(lab: LabPaths) -> list[str]:
     """Return the paths that the lab's containers mount."""
     paths: list[str] = []
-    for item in selected_inventory(lab).items.values():
+    for item in selected_inventory(lab).values():
         paths += item.binds
     return paths
 

@@ -137,7 +137,7 @@ class Recorder:
             step = os.urandom(6).hex()
             pasted = []
             if text:
-                pasted = describe_pasted(text, selected_inventory(lab.paths).items.values())
+                pasted = describe_pasted(text, selected_inventory(lab.paths).values())
             self.add(kind, task=task, id=step, cwd=cwd.as_posix(), pasted=pasted, **fields)
             try:
                 with with_variables({STEP_VARIABLE: step}):

@@ -52,38 +52,28 @@ class Item(NamedTuple):
     created: str = ""
     version: str = ""
     is_managed: bool = False
-    volumes: tuple[str, ...] = ()
     rank: int = 0
     binds: tuple[str, ...] = ()
     """The paths of the host that a container mounts."""
 
 
-class Inventory(NamedTuple):
-    """The objects by ID. It is not complete if the lab or a cluster did not respond."""
-
-    items: dict[str, Item]
-    is_complete: bool
-
-
-def take_inventory(docker: BoundedHttpClient, lab: BoundedHttpClient) -> Inventory:
-    """List a lab's objects. Its responses are untrusted, and no error is raised."""
+def take_inventory(docker: BoundedHttpClient, lab: BoundedHttpClient) -> dict[str, Item]:
+    """List a lab's objects by ID. Its responses are untrusted, and no error is raised."""
     items: dict[str, Item] = {}
-    is_complete = False
     with suppress(LabkitError, LookupError, TypeError, ValueError, AttributeError):
         for item in _items(docker, lab):
             items.setdefault(item.id, item)
-        is_complete = True
     counts = Counter[tuple[str, str]]()
     for item in sorted(items.values(), key=lambda item: str(item.created), reverse=True):
         items[item.id] = item._replace(rank=counts[item.kind, item.group])
         counts[item.kind, item.group] += 1
-    return Inventory(items, is_complete)
+    return items
 
 
-def selected_inventory(paths: LabPaths) -> Inventory:
+def selected_inventory(paths: LabPaths) -> dict[str, Item]:
     """List the objects of a lab, without starting it."""
-    if not paths.lab_socket.exists():  # a lab that has never run is empty
-        return Inventory({}, is_complete=not paths.host_data("default").exists())
+    if not paths.lab_socket.exists():
+        return {}
     return take_inventory(_client(paths.docker_socket), _client(paths.lab_socket))
 
 
@@ -163,7 +153,6 @@ def _container_item(container: dict[str, Any], place: str) -> Item:
         created=str(container["Created"]),
         version=_digest(name, networks),
         is_managed=is_managed,
-        volumes=tuple(mount["Name"] for mount in mounts if mount.get("Name")),
         binds=tuple(mount["Source"] for mount in mounts if mount.get("Type") == "bind"),
     )
 

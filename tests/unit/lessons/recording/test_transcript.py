@@ -23,7 +23,7 @@ from labkit.client.ownership.files import stamp
 from labkit.client.selection import Selection
 from labkit.grading.replay.transcript_notebook import TranscriptNotebook
 from labkit.lessons.checks.exercise import Exercise
-from labkit.lessons.checks.state.inventory import Inventory, Item
+from labkit.lessons.checks.state.inventory import Item
 from labkit.lessons.recording import folder, lesson_transcript, restore
 from labkit.lessons.recording import transcript as transcript_module
 from labkit.lessons.recording.command_line import CommandLine
@@ -183,7 +183,7 @@ def test_a_digest_that_was_pasted_into_a_file_becomes_the_replays(monkeypatch):
         return {digest: Item("digest", digest, "localhost/shop:2")}
 
     students, replays = "a1" * 32, "b2" * 32
-    inventory = Inventory(lab_with(students), is_complete=True)
+    inventory = lab_with(students)
     monkeypatch.setattr(lesson_transcript, "selected_inventory", lambda _: inventory)
     Path("pod.yaml").write_text(f"image: localhost/shop@sha256:{students}\n")
     typed("kubectl apply -f pod.yaml")
@@ -314,7 +314,7 @@ def test_the_history_of_0_11_goes_on_in_the_transcript(monkeypatch):
         ("pause", "effect", {"stamps": {"edited": stamp("edited")}}),
         ("b", "restart", restart),
     ]:
-        entry = record.OwnershipEntry.event(f"history:{tiny.NAME}", step, kind, detail)
+        entry = record.OwnershipEntry(f"history:{tiny.NAME}", step, kind, "", "", "", detail)
         record.add(entry, paths=LabPaths.from_environment())
     ran("x = 2")
     code = "\n".join(cell["source"] for cell in built().cells)
