@@ -33,11 +33,6 @@ class OwnershipEntry(NamedTuple):
     name: str
     detail: Mapping[str, Any] = {}
 
-    @classmethod
-    def event(cls, owner: str, step: str, kind: str, detail: Mapping[str, Any]) -> OwnershipEntry:
-        """Return an entry that names no object, such as the start or the end of a command."""
-        return cls(owner, step, kind, place="", id="", name="", detail=detail)
-
 
 def _directory(paths: LabPaths) -> Path:
     return paths.home / "owners"
