@@ -29,7 +29,14 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
-from labkit.records.course.markup import BLANK, is_work, read_marks, source_of, without_marks
+from labkit.records.course.markup import (
+    BLANK,
+    is_work,
+    read_marks,
+    source_of,
+    with_source,
+    without_marks,
+)
 from labkit.records.course.notebook_file import (
     Cell,
     Notebook,
@@ -167,14 +174,6 @@ def lacks_role(cell: _Cell) -> bool:
         return False
     is_marked = without_marks(parsed.source) != parsed.source or has_solution_region(parsed.source)
     return parsed.is_code and not is_marked and is_work(source_of(public_cell(cell)))
-
-
-def with_source(cell: _Cell, source: str) -> dict[str, Any]:
-    """Return a cell with another text, as one string or as lines, like the text that it had."""
-    if source == source_of(cell):
-        return dict(cell)
-    has_lines = isinstance(cell.get("source"), list)
-    return {**cell, "source": source.splitlines(keepends=True) if has_lines else source}
 
 
 def _with_task_tag(cell: _Cell) -> _Cell:

@@ -64,6 +64,14 @@ def source_of(cell: Mapping[str, Any]) -> str:
     return source if isinstance(source, str) else "".join(map(str, source))
 
 
+def with_source(cell: Mapping[str, Any], source: str) -> dict[str, Any]:
+    """Return a cell with another text, as one string or as lines, like the text that it had."""
+    if source == source_of(cell):
+        return dict(cell)
+    has_lines = isinstance(cell.get("source"), list)
+    return {**cell, "source": source.splitlines(keepends=True) if has_lines else source}
+
+
 def tags_of(cell: Mapping[str, Any]) -> Sequence[str]:
     """Return a cell's tags."""
     tags = cell.get("metadata", {}).get("tags", [])

@@ -29,6 +29,7 @@ from labkit.records.course.markup import (
     level_of,
     source_of,
     tags_of,
+    with_source,
     without_marks,
 )
 from labkit.records.course.private_content import is_for_instructors, public_markdown
@@ -47,7 +48,7 @@ def upgrade_chapter(document: Mapping[str, Any]) -> dict[str, Any]:
     cells = []
     for cell in upgrade_marks(document)["cells"]:
         is_asking = cell.get("cell_type") == "code" and is_question(without_marks(source_of(cell)))
-        cells.append(_with_source(cell, with_names(source_of(cell))) if is_asking else cell)
+        cells.append(with_source(cell, with_names(source_of(cell))) if is_asking else cell)
     return {**document, "cells": cells}
 
 
@@ -82,7 +83,7 @@ def _with_task_marks(cell: _Cell) -> _Cell:
     marks = f"#| task: {label[1]}\n"
     if edit := _EDIT.match(without_marks(source)):
         marks += f"#| edit: {edit[1]}\n"
-    return _with_source(cell, source[: label.start()] + marks + source[label.start() :])
+    return with_source(cell, source[: label.start()] + marks + source[label.start() :])
 
 
 def _move_engines_note(cells: list[_Cell], first_part: int) -> None:
@@ -91,7 +92,7 @@ def _move_engines_note(cells: list[_Cell], first_part: int) -> None:
         if note is None or cell.get("cell_type") != "markdown" or "explanation" in tags_of(cell):
             continue
         if not is_for_instructors(cell) and note[1].strip() in public_markdown(source_of(cell)):
-            cells[position] = _with_source(cell, source_of(cell).replace(note[0], "", 1))
+            cells[position] = with_source(cell, source_of(cell).replace(note[0], "", 1))
             mark = f"other engines: {' '.join(note[1].split())}"
             cells[first_part] = _with_mark(cells[first_part], mark)
             return
@@ -129,14 +130,7 @@ def is_optional_by_title(title: str) -> bool:
 def _with_mark(cell: _Cell, mark: str) -> _Cell:
     source = source_of(cell)
     code = _OPENING_MARKS.sub("", source, count=1)
-    return _with_source(cell, f"{source.removesuffix(code)}#| {mark}\n{code}")
-
-
-def _with_source(cell: _Cell, source: str) -> _Cell:
-    if source == source_of(cell):
-        return cell
-    has_lines = isinstance(cell.get("source"), list)
-    return {**cell, "source": source.splitlines(keepends=True) if has_lines else source}
+    return with_source(cell, f"{source.removesuffix(code)}#| {mark}\n{code}")
 
 
 def _with_tag(cell: _Cell, tag: str) -> _Cell:

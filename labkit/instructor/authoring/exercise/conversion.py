@@ -19,10 +19,9 @@ from labkit.records.course.exercise_source import (
     is_answer,
     lacks_role,
     students_cell,
-    with_source,
     without_answers,
 )
-from labkit.records.course.markup import source_of
+from labkit.records.course.markup import source_of, with_source
 from labkit.records.course.notebook_file import Cell, parse_cell
 from labkit.records.course.private_content import (
     INSTRUCTOR_TAG,

@@ -29,10 +29,9 @@ from labkit.records.course.exercise_source import (
     CONVERSION_KEY,
     SOLUTION_FILE,
     solved,
-    with_source,
     without_answers,
 )
-from labkit.records.course.markup import source_of
+from labkit.records.course.markup import source_of, with_source
 from labkit.records.course.notebook_file import (
     Notebook,
     as_notebook,
