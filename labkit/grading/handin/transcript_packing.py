@@ -8,7 +8,7 @@ import re
 import shlex
 import stat
 from base64 import b64decode, b64encode
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Collection, Iterator
 from contextlib import suppress
 
 from labkit.base.errors import LabkitError
@@ -21,7 +21,7 @@ from labkit.grading.submissions.transcript import METADATA_KEY
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.recording.folder import read_file
 from labkit.lessons.recording.lesson_transcript import LessonTranscript
-from labkit.lessons.recording.redaction import Secret, is_outside_login
+from labkit.lessons.recording.redaction import Secret, is_outside_login, map_strings
 from labkit.lessons.recording.transcript import Entry
 from labkit.records.course.judged_by import with_record
 from labkit.records.course.markup import is_work
@@ -121,7 +121,7 @@ class RecordedWork:
         if "line" in entry:
             entry["line"] = shlex.join(map(text, shlex.split(entry["line"])))
         for key in entry.keys() & {"source", "password", "environment", "answers"}:
-            entry[key] = _map_texts(text, entry[key])
+            entry[key] = map_strings(text, entry[key])
         return entry
 
     def offer(self, kept: Collection[Secret]) -> tuple[TranscriptOffer, list[str]]:
@@ -198,11 +198,3 @@ def _with_whole_inputs(entries: list[Entry]) -> list[Entry]:
         if piece.endswith((b"\r", b"\n", b"\x1b")):
             del unfinished[entry["id"]]
     return joined
-
-
-def _map_texts(function: Callable[[str], str], value: object) -> object:
-    if isinstance(value, dict):
-        return {key: _map_texts(function, item) for key, item in value.items()}
-    if isinstance(value, list):
-        return [_map_texts(function, item) for item in value]
-    return function(value) if isinstance(value, str) else value

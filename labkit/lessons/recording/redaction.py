@@ -18,7 +18,7 @@ import html
 import json
 import re
 from base64 import b64encode
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 from urllib.parse import quote
@@ -175,16 +175,7 @@ class Secrets:
 
     def replace_in_json(self, value: Any, kept: Collection[Secret] = ()) -> Any:
         """Return a copy of a JSON value with a dummy for each secret in its strings."""
-        replacements = self._replacements(kept)
-
-        def replaced(item: Any) -> Any:
-            if isinstance(item, dict):
-                return {key: replaced(child) for key, child in item.items()}
-            if isinstance(item, list):
-                return list(map(replaced, item))
-            return replacements.apply(item) if isinstance(item, str) else item
-
-        return replaced(value)
+        return map_strings(self._replacements(kept).apply, value)
 
     def _replacements(self, kept: Collection[Secret]) -> _Replacements:
         key = frozenset(kept)
@@ -236,6 +227,15 @@ def is_issued_token(value: str) -> bool:
 def is_outside_login(line: str) -> bool:
     """Return whether a command line logs in to a registry that is not in the lab."""
     return bool(_LOGIN.search(line)) and not _LAB_REGISTRY.search(line)
+
+
+def map_strings(function: Callable[[str], str], value: Any) -> Any:
+    """Return a copy of a JSON value with `function` applied to each string that is no key."""
+    if isinstance(value, dict):
+        return {key: map_strings(function, item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [map_strings(function, item) for item in value]
+    return function(value) if isinstance(value, str) else value
 
 
 def strings_in(value: Any) -> Iterable[str]:
