@@ -24,7 +24,7 @@ from labkit.grading.submissions.uploads import EXERCISE_LIMITS, FileLimits, file
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.fingerprint import PLANTED
 from labkit.lessons.copy.copy_seed import stored_seed
-from labkit.records.course.editions import HANDOUT
+from labkit.records.course.editions import HANDOUT, is_work_directory
 from labkit.records.course.incident_files import INCIDENTS_FILE
 from labkit.records.course.notebook_file import Attachment, read_file
 from labkit.records.labs.incident_records import recorded_variants
@@ -76,8 +76,7 @@ def collect_work(notebook: Path, exercise: Exercise) -> Work:
     """
     work = Work(exercise.name, read_file(notebook.resolve()))
     directory = notebook.resolve().parent
-    # Any other directory, such as the home directory, is not part of the work.
-    if exercise.name not in directory.name and not (directory / HANDOUT).is_dir():
+    if not is_work_directory(directory, exercise.name):
         reason = f"the notebook is not in a directory named {exercise.name}"
         work.left_out["all other files"] = reason
         return work

@@ -31,7 +31,7 @@ from labkit.lessons.recording.transcript import Entry, Transcript, edited_text, 
 from labkit.lessons.recording.upgrade import TRANSCRIPT_VERSION, upgrade_history
 from labkit.records.course.answers import answers_for
 from labkit.records.course.course_panel import PANEL_CELL
-from labkit.records.course.editions import HANDOUT
+from labkit.records.course.editions import is_work_directory
 from labkit.records.course.markup import is_work
 from labkit.records.course.notebook_file import read_notebook
 from labkit.records.labs.labs import lab_at
@@ -80,8 +80,7 @@ class LessonTranscript(Transcript):
     def snapshot(self, named: Iterable[str] = (), **fields: Any) -> list[Entry]:
         """Record the files that have changed: the exercise's, and those at or below `named`."""
         paths = list(named)
-        # Any other directory, such as the home directory, is not part of the work.
-        if self.lesson in self.root.name or (self.root / HANDOUT).is_dir():
+        if is_work_directory(self.root, self.lesson):
             paths.append(".")
         skipped = [f"{self.lesson}.zip"]
         names = chain.from_iterable(work_paths(self.root, path, skipped) for path in paths)

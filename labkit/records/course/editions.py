@@ -164,6 +164,11 @@ class Editions:
         return features
 
 
+def is_work_directory(directory: Path, exercise: str) -> bool:
+    """Return whether a directory's files are work on an exercise, unlike a home directory's."""
+    return exercise in directory.name or (directory / HANDOUT).is_dir()
+
+
 def edition_folder(folder: Path, notebook: Path) -> Path:
     """Return the directory of the edition that judges a saved notebook, or else `folder`."""
     editions = Editions(folder)
