@@ -11,7 +11,7 @@ from labkit.base.polling import wait_until
 from labkit.client import LabClient
 from labkit.load.names import parse_name
 from labkit.load.record import Replica
-from labkit.load.results import LoadProgress, LoadTimeline, Untested, WriteSummary
+from labkit.load.results import LoadProgress, LoadTimeline, Untested
 
 _POLL_S = 0.1
 _FRESH_S = 0.75
@@ -110,10 +110,8 @@ class RunningLoad:
                 hint=untested["hint"],
             )
 
-    def read_back(
-        self, *, after_replacement: bool = False, may_sample: bool = False
-    ) -> WriteSummary:
-        """Pause the requests until `resume`, and return the run's `writes` once all were read.
+    def read_back(self, *, after_replacement: bool = False, may_sample: bool = False) -> None:
+        """Pause the requests until `resume`, and wait until all writes were read.
 
         Raises Conflict if not even one write can be read in the first read-back.
         """
@@ -131,7 +129,6 @@ class RunningLoad:
                 f"cannot test {load['service']}: no write can be read back: {unreadable['reason']}",
                 hint=unreadable["hint"],
             )
-        return load["writes"]
 
     def resume(self) -> None:
         """Send requests again after a read-back."""
