@@ -124,15 +124,12 @@ def watch(owner: str, paths: LabPaths) -> None:
     _watched.update(snapshots)
 
 
-def record_written(*, keep_watching: bool = False) -> None:
+def record_written() -> None:
     """Put what was overwritten or deleted since `watch` into the trash, and say so."""
     for snapshot in _watched.values():
         with suppress(OSError):  # the backup stays, and the next step tries again
             snapshot.end()
-            if keep_watching:
-                snapshot.begin()
-    if not keep_watching:
-        _watched.clear()
+    _watched.clear()
     notice.flush()
 
 
