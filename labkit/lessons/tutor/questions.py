@@ -30,9 +30,9 @@ if TYPE_CHECKING:
 _last: list[Question] = []
 
 
-def read_question(text: str, key: str = "") -> Question:
-    """Read a question and its choices, one `- choice` a line. `key` defaults to its wording."""
-    return Question(*parse_question(text, key))
+def read_question(text: str) -> Question:
+    """Read a question and its choices, one `- choice` a line. Its key is its wording."""
+    return Question(*parse_question(text))
 
 
 def question_of(lesson: Lesson, step: Step) -> Question:
