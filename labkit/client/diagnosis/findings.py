@@ -83,11 +83,6 @@ class Subject:
     def fault(self, kind: Kind, text: str, command: str, **details: Unpack[_Details]) -> Finding:
         return self.finding(Severity.FAULT, kind, text, command, **details)
 
-    def unsettled(
-        self, kind: Kind, text: str, command: str, **details: Unpack[_Details]
-    ) -> Finding:
-        return self.finding(Severity.UNSETTLED, kind, text, command, **details)
-
     def doubt(self, kind: Kind, text: str, command: str, **details: Unpack[_Details]) -> Finding:
         return self.finding(Severity.DOUBT, kind, text, command, **details)
 
