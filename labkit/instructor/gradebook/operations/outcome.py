@@ -9,9 +9,7 @@ from labkit.base.errors import Conflict
 from labkit.instructor.gradebook.exports.stale import withdraw_stale_exports
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.marks.difference import Change, changes_between
-from labkit.instructor.gradebook.marks.marking import Marks
 from labkit.instructor.gradebook.record.facts import REVERSIBLE, Fact, Reversal
-from labkit.instructor.gradebook.record.record import Record
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -41,13 +39,6 @@ def write(
         undo=tuple(fact.number for fact in added if isinstance(fact, REVERSIBLE)),
         notes=withdraw_stale_exports(directory),
     )
-
-
-def changes_since(directory: GradeDirectory, count: int) -> list[Change]:
-    """Return the marks that have changed since the record had `count` facts, as in a whole run."""
-    with directory.reading():
-        before = Marks(Record(directory.record.facts[:count])).grades()
-        return changes_between(before, directory.grades())
 
 
 def undo(directory: GradeDirectory, numbers: Iterable[int]) -> Outcome:
