@@ -22,9 +22,6 @@ from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.files.text_files import read_text
 from labkit.base.kubeapi.quantity import exact
 from labkit.client.kustomize import build_confined
-from labkit.client.selection import Selection
-from labkit.commands import kubectl
-from labkit.commands.surface import BufferSurface
 from labkit.lessons.checks.checks import Verdict, expect, expect_all
 from labkit.lessons.checks.state.errors import Missing
 from labkit.lessons.checks.state.permissions import Permission, permissions_of
@@ -254,13 +251,6 @@ def _routes(title: str, page: str, *options: str) -> Goal:
             yield app.expect_available(f"{_HOST} {option} {_EDGE}", page)
 
     return Goal(title, "", judge)
-
-
-def _kubectl(app: App, *words: str) -> BufferSurface:
-    assert app.paths is not None
-    surface, args = BufferSurface(), ["--kubeconfig", str(app.paths.kubeconfig), *words]
-    kubectl.main(args, surface=surface, cwd=_directory(app), selection=Selection(app.paths))
-    return surface
 
 
 def _granted(app: App) -> list[Permission]:
