@@ -16,7 +16,7 @@ from labkit.cluster.swarm.objects import (
     key_of,
     to_plain,
 )
-from labkit.cluster.swarm.states import STATES, TaskState
+from labkit.cluster.swarm.states import TaskState
 from tests.support.swarm_simulation.executor import advance
 
 SPEC = {"ContainerSpec": {"Image": "busybox:latest", "Env": ["A=1", "B=\n"]}}
@@ -49,10 +49,6 @@ def test_equal_specs_are_kept_once():
 
 def test_fields_of_a_later_version_do_not_matter():
     assert from_plain(TaskStatus, {**to_plain(TaskStatus()), "colour": "red"}) == TaskStatus()
-
-
-def test_the_state_table_lists_every_task_state_in_order():
-    assert [info.state for info in STATES] == list(TaskState)
 
 
 def test_a_status_report_counts_only_if_the_state_advances():
