@@ -228,9 +228,7 @@ class ContainerRecovery:
             event = self._events.make("container", "start", container.id, container.attributes())
             await self._containers.transit(container, "start", state, events=(event,), is_fact=True)
         await _apply_record(container, recovered)
-        container.watcher = self._tasks.spawn(
-            self._starter.watch(container, recovered), f"watch {container.name}"
-        )
+        self._tasks.spawn(self._starter.watch(container, recovered), f"watch {container.name}")
         if container.state.status != "paused":
             self._health.start(container)
         self._log_forwarder.start(container)

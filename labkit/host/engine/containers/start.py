@@ -122,13 +122,9 @@ class ContainerStarter:
             # survive.
             with contextlib.suppress(LabkitError, OSError):
                 await shim.signal(9)
-            container.watcher = self._tasks.spawn(
-                self._reap(container, shim), f"reap {container.name}"
-            )
+            self._tasks.spawn(self._reap(container, shim), f"reap {container.name}")
             raise
-        container.watcher = self._tasks.spawn(
-            self.watch(container, shim), f"watch {container.name}"
-        )
+        self._tasks.spawn(self.watch(container, shim), f"watch {container.name}")
         self._health.start(container)
         self._log_forwarder.start(container)
 

@@ -154,7 +154,6 @@ class Container:
     state: State = field(default_factory=State)
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     shim: ShimPort | None = None
-    watcher: asyncio.Task[None] | None = None
     restart_timer: asyncio.Task[None] | None = None
     health: asyncio.Task[None] | None = None
     """The health check task, while the container runs and has a HEALTHCHECK."""
