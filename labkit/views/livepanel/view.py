@@ -5,8 +5,6 @@ from __future__ import annotations
 import threading
 from typing import TYPE_CHECKING, Any
 
-import traitlets
-
 from labkit.views.common.base import View, view_module
 from labkit.views.livepanel.picture import describe, draw, panel_state
 
@@ -18,11 +16,10 @@ class LivePanel(View):
     """A widget that shows one job's output. Its stop button interrupts the job."""
 
     _esm = view_module("livepanel.js")
-    job_number = traitlets.Int().tag(sync=True)
 
     def __init__(self, job: Job, **kwargs: Any) -> None:
         self._job = job
-        super().__init__(state=panel_state(job), job_number=job.number, **kwargs)
+        super().__init__(state=panel_state(job), **kwargs)
         job.on_change(self._on_job_change)
         self.on_msg(self._heard)
 
