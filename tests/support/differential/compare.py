@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-__all__ = ["columns", "plain", "shape"]
+__all__ = ["plain", "shape"]
 
 _RULES: tuple[tuple[re.Pattern[str], str], ...] = tuple(
     (re.compile(pattern), word)
@@ -50,11 +50,6 @@ def plain(text: str) -> str:
             line = pattern.sub(word, line)
         lines.append(re.sub(r" {2,}", "  ", line))
     return "\n".join(lines)
-
-
-def columns(text: str) -> list[str]:
-    """The titles of a table."""
-    return re.split(r" {2,}", text.splitlines()[0].strip()) if text.strip() else []
 
 
 def _kind(value: Any) -> str:

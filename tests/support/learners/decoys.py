@@ -26,7 +26,6 @@ _PATTERNS = {
     "namespaces": r"(?:create namespace |kind: Namespace\nmetadata:\s*\{?name: )([\w-]+)",
     "deployments": r"(?:create deployment |kind: Deployment\nmetadata:\s*\{?name: )([\w-]+)",
 }
-_FILE = re.compile(r"""(?<=[\s"'])[\w-]+\.(?:txt|tar|conf|log|html|ya?ml|json|py|db)(?=[\s"'])""")
 _FORMATS = {
     "container": "{{.Id}} {{.Name}} {{.State.Status}} {{.State.StartedAt}} {{json .Mounts}} "
     "{{len .NetworkSettings.Networks}}",
