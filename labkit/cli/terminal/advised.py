@@ -94,11 +94,12 @@ def run_docker(argv: Sequence[str], client: Client, cwd: Path) -> int:
     advice, output = None, surface.output
     if surface.wants_advice(code):
         from labkit.commands.advice.docker import advise_on_docker, remark_on_docker
-        from labkit.commands.advice.messages import advise_unasked
-        from labkit.commands.advice.remarks import split_folder
 
         client.wake = None  # advice must not start the lab
         if code:
+            from labkit.commands.advice.messages import advise_unasked
+            from labkit.commands.advice.remarks import split_folder
+
             advice = (
                 split_folder(argv, str(cwd))
                 or advise_on_docker(

@@ -13,7 +13,6 @@ from typing import IO, TYPE_CHECKING, Any, NamedTuple, cast
 from labkit.base.errors import LabkitError
 from labkit.base.polling import wait_until
 from labkit.base.types import Json
-from labkit.client.diagnosis.logs import last_lines
 
 if TYPE_CHECKING:
     from labkit.client import Client
@@ -81,6 +80,8 @@ class EngineEvidence:
 
     def log_lines(self, container: str, count: int, *, until_s: float = 0) -> str:
         """Return the last lines of a container's stdout and stderr, or the last before a time."""
+        from labkit.client.diagnosis.logs import last_lines  # most remarks read no log
+
         has_tty = self.inspect(container).get("Config", {}).get("Tty")
         path = f"/containers/{container}/logs"
         query = {"stdout": "1", "stderr": "1", "tail": str(count)}

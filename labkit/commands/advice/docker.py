@@ -1,5 +1,9 @@
 # ruff: noqa: E501  (one sentence per row reads best unbroken)
-"""Advice after a `%docker` line that failed, or that cannot have done what was meant."""
+"""Advice after a `%docker` line that failed, or that cannot have done what was meant.
+
+Every line in a terminal passes `remark_on_docker`, and most need no remark. The modules that examine
+an engine would double such a line's time, so a rule imports them once it applies.
+"""
 
 from __future__ import annotations
 
@@ -14,36 +18,9 @@ from typing import TYPE_CHECKING
 from labkit.base.output.sanitize import strip_ansi
 from labkit.base.types import Json
 from labkit.client.diagnosis.engine_evidence import EngineEvidence
-from labkit.client.diagnosis.mounts import explain_created_source
 from labkit.client.diagnosis.patterns import closest, first_match
 from labkit.client.diagnosis.processes import Process, explain_failure, missing_program
-from labkit.commands.advice.builds import explain_build, read_build, remark_on_dockerfile
-from labkit.commands.advice.compose import (
-    advise_on_compose,
-    advise_on_compose_line,
-    remark_on_compose,
-)
 from labkit.commands.advice.remarks import host_network, remark
-from labkit.commands.advice.state import (
-    container_at,
-    explain_exit,
-    explain_log,
-    explain_not_running,
-    explain_outdated,
-    explain_output,
-    explain_recent_exit,
-    explain_signalled_run,
-    explain_slow_stop,
-    explain_stale_image,
-    watch_start,
-)
-from labkit.commands.advice.swarm import (
-    advise_on_swarm,
-    explain_ignored_env_file,
-    explain_tasks,
-    missing_service,
-    on_another_node,
-)
 from labkit.commands.advice.typed_line import (
     TypedLine,
     advise_on_syntax,
@@ -54,7 +31,6 @@ from labkit.commands.compose.labels import SERVICE
 from labkit.commands.docker import COMMANDS
 from labkit.commands.docker.connection import select_client
 from labkit.commands.explain import RuleGuard
-from labkit.commands.explain.exits import early_success
 from labkit.commands.grammar.flags import FlagError, parse_flags
 from labkit.records.help_policy import Help
 
@@ -166,6 +142,11 @@ def advise_on_docker(
 def _any_mistake(
     line: TypedLine, error: str, engine: EngineEvidence, stdin: str, code: int
 ) -> str | None:
+    from labkit.commands.advice.builds import explain_build, read_build
+    from labkit.commands.advice.compose import advise_on_compose
+    from labkit.commands.advice.state import explain_signalled_run
+    from labkit.commands.advice.swarm import advise_on_swarm
+
     if _is_compose(line):
         return advise_on_compose(line.args[1:], error, engine) or _other_tag(line, error, engine)
     advice = None
@@ -181,6 +162,9 @@ def _any_mistake(
 
 def _typing_mistake(line: TypedLine, error: str, engine: EngineEvidence) -> str | None:
     """Return the advice of the rules that explain only a line's own words."""
+    from labkit.commands.advice.compose import advise_on_compose_line
+    from labkit.commands.advice.swarm import missing_service, on_another_node
+
     if _is_compose(line):
         return advise_on_compose_line(line.args[1:], error)
     rules: list[_Rule] = [_name_conflict, _operand_count, _no_such_container, _container_for_image]
@@ -211,14 +195,23 @@ def remark_on_docker(
         if not policy.allows(Help.DIAGNOSIS):
             return remark(argv, output) or host_network(argv, client)
         if _is_compose(line):
+            from labkit.commands.advice.compose import remark_on_compose
+
             return remark_on_compose(line.args[1:], engine)
         if line.verb == "image build":
+            from labkit.commands.advice.builds import read_build, remark_on_dockerfile
+
             return remark_on_dockerfile(read_build(line, output, stdin, engine).dockerfile)
         advice = remark(argv, output) or host_network(argv, client)
         advice = advice or _not_running(line, _plain(output), engine)
         advice = advice or _mounts_and_ports(line, engine) or _stale(line, engine)
-        advice = advice or explain_ignored_env_file(line, output, engine)
+        if not advice and line.verb == "stack deploy":
+            from labkit.commands.advice.swarm import explain_ignored_env_file
+
+            return explain_ignored_env_file(line, output, engine)
         if not advice and line.verb in ("container stop", "container restart") and line.operands:
+            from labkit.commands.advice.state import explain_slow_stop
+
             return explain_slow_stop(engine, container=list(line.operands))
         return advice
     return None
@@ -245,13 +238,15 @@ def _planned_container(line: TypedLine, engine: EngineEvidence) -> Json:
 
 def _stale(line: TypedLine, engine: EngineEvidence) -> str | None:
     """Explain a container that the line starts from an outdated image."""
+    if line.verb not in (*_STARTS, "container run"):
+        return None
+    from labkit.commands.advice.state import explain_outdated, explain_stale_image
+
     if line.verb in _STARTS:
         return explain_outdated(engine.inspect(line.operands[0]), engine)
-    if line.verb == "container run":
-        mounted = [volume.partition(":")[0] for volume in line.flags["volume"]]
-        mounted += re.findall(r"\b(?:src|source)=([^,\n]+)", "\n".join(line.args))
-        return explain_stale_image(line.operands[0], mounted, engine)
-    return None
+    mounted = [volume.partition(":")[0] for volume in line.flags["volume"]]
+    mounted += re.findall(r"\b(?:src|source)=([^,\n]+)", "\n".join(line.args))
+    return explain_stale_image(line.operands[0], mounted, engine)
 
 
 def _plain(output: str) -> str:
@@ -269,14 +264,23 @@ def _not_running(line: TypedLine, output: str, engine: EngineEvidence) -> str | 
     if not flags.values or flags.get("quiet") or flags.get("format") or flags.get("filter"):
         return None
     if line.verb in _STARTS or (line.verb == "container run" and flags["detach"]):
+        from labkit.commands.advice.state import watch_start
+
         names = output.split()[-1:] if line.verb in _CREATE else line.operands
         return watch_start(names[0], engine) if names else None
     if line.verb == "container logs":
+        from labkit.commands.advice.state import explain_log
+
         return explain_log(line.operands[0], engine)
     if line.verb == "container ls":
         for newest in engine.get("/containers/json", limit=1):
-            return explain_recent_exit(newest["Id"], engine)
+            if newest["State"] != "running":
+                from labkit.commands.advice.state import explain_recent_exit
+
+                return explain_recent_exit(newest["Id"], engine)
     if _SHOWS_TASKS.fullmatch(line.verb) and not flags.get("detach"):
+        from labkit.commands.advice.swarm import explain_tasks
+
         return explain_tasks(line, engine)
     if line.verb == "container run" and len(line.operands) == 1:
         return _default_command(line, output, engine)
@@ -285,6 +289,9 @@ def _not_running(line: TypedLine, output: str, engine: EngineEvidence) -> str | 
 
 def _default_command(line: TypedLine, output: str, engine: EngineEvidence) -> str | None:
     """Explain the output of a `run` in the foreground that has run its image's own command."""
+    from labkit.commands.advice.state import container_at
+    from labkit.commands.explain.exits import early_success
+
     if not output and not line.flags["interactive"]:
         cause = early_success(container_at(engine, _planned_container(line, engine)))
         return cause and f"the container has exited: {cause}"
@@ -300,6 +307,8 @@ def _mounts_and_ports(line: TypedLine, engine: EngineEvidence) -> str | None:
         return None
     if re.match(r"-p \d+:\d+", " ".join(line.operands[1:])):
         return "-p comes after the image’s name, so it publishes nothing: docker’s options come before the image"
+    from labkit.client.diagnosis.mounts import explain_created_source
+
     for volume in line.flags["volume"]:
         source, _, target = volume.partition(":")
         if target and (advice := explain_created_source(source)):
@@ -399,6 +408,8 @@ def _misplaced_word(line: TypedLine, error: str, _: EngineEvidence) -> str | Non
 
 def _process(line: TypedLine, error: str, engine: EngineEvidence) -> str | None:
     """Explain the failure of the process that the line started."""
+    from labkit.commands.advice.state import explain_exit, explain_output
+
     if line.verb == "container start" and line.operands:
         return explain_exit(engine.inspect(line.operands[0]), engine)
     if not _has_started_process(line, error):
@@ -493,6 +504,8 @@ def _stopped_container(line: TypedLine, error: str, engine: EngineEvidence) -> s
         and not engine.inspect(name)["State"]["OOMKilled"]
     ):
         return None  # it was stopped
+    from labkit.commands.advice.state import explain_not_running
+
     return explain_not_running(engine.inspect(name), engine)
 
 

@@ -1,5 +1,9 @@
 # ruff: noqa: E501  (one sentence per row reads best unbroken)
-"""Advice after a `%kubectl` line."""
+"""Advice after a `%kubectl` line.
+
+Every line in a terminal passes `explain_output`, so a rule imports what examines a cluster only once
+it applies.
+"""
 
 from __future__ import annotations
 
@@ -12,13 +16,9 @@ from itertools import takewhile
 from shlex import join, quote
 
 from labkit.base.kubeapi.gateway_api import GATEWAY_RESOURCES, INSTALL_HINT
-from labkit.client.diagnosis.collect import Facts
-from labkit.client.diagnosis.mentions import may_name_destination, variables_of
 from labkit.client.diagnosis.patterns import closest, first_match
-from labkit.client.diagnosis.processes import Process, explain_failure, missing_program
 from labkit.client.selection import Selection
 from labkit.client.targets.selection import selected_cluster
-from labkit.commands.advice.connections import explain_pod_connection, explain_removed_pod
 from labkit.commands.advice.kube_objects import advice_on_pod
 from labkit.commands.advice.typed_line import (
     TypedLine,
@@ -177,6 +177,11 @@ def _process(selection: Selection, line: TypedLine, error: str, _: _Kubectl) -> 
     has_run = re.search("terminated|OCI runtime", error) or (line.verb == "run" and not is_refused)
     if line.verb not in ("exec", "run") or not has_run:
         return None
+    from labkit.client.diagnosis.collect import Facts
+    from labkit.client.diagnosis.mentions import variables_of
+    from labkit.client.diagnosis.processes import Process, explain_failure
+    from labkit.commands.advice.connections import explain_pod_connection, explain_removed_pod
+
     name, *argv = line.operands
     with Facts(selection) as facts:
         if advice := explain_failure(Process(argv, error, offline_managers=facts.offline_managers)):
@@ -193,18 +198,24 @@ def _process(selection: Selection, line: TypedLine, error: str, _: _Kubectl) -> 
 
 def _typed_program(line: TypedLine, error: str, _: _Kubectl) -> str | None:
     """Explain that a Pod lacks the program that an `exec` names."""
+    from labkit.client.diagnosis.processes import Process, explain_failure, missing_program
+
     if line.verb != "exec" or missing_program(error) not in line.operands[1:2]:
         return None
     return explain_failure(Process(line.operands[1:], error))
 
 
 def _logged_connection(selection: Selection, line: TypedLine, log: str) -> str | None:
+    from labkit.client.diagnosis.mentions import may_name_destination
+
     if not line.operands:  # a selector chose the Pods
         return None
     name = line.operands[0] if "/" in line.operands[0] else f"pod/{line.operands[0]}"
     last_lines = "\n".join(log.splitlines()[-3:])
     if not may_name_destination(last_lines):
         return None
+    from labkit.commands.advice.connections import explain_pod_connection
+
     with RuleGuard():
         return explain_pod_connection(
             name, "".join(_namespace(line)[1:]), "", last_lines, selection

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from functools import cached_property
 from pathlib import Path
 from shlex import join, quote
+from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError
 from labkit.base.files.text_files import read_text
@@ -20,7 +21,9 @@ from labkit.client.diagnosis.findings import Finding, is_secret_name, unix_time
 from labkit.client.diagnosis.mentions import variables_of
 from labkit.client.diagnosis.model import listed
 from labkit.commands.compose import labels
-from labkit.commands.compose_file.model import Project, ProjectOptions
+
+if TYPE_CHECKING:
+    from labkit.commands.compose_file.model import Project
 
 _BYTES_MAX = 256 * 1024
 _KEPT = "A container keeps its settings, even when it restarts"
@@ -41,6 +44,9 @@ class ComposeFiles:
     """The files from which a container was created, as they are now."""
 
     def __init__(self, container: Container) -> None:
+        # Its package loads YAML, which advice on any other container does not need.
+        from labkit.commands.compose_file.model import ProjectOptions
+
         self._directory = Path(container.label(labels.WORKING_DIR))
         files = container.label(labels.CONFIG_FILES).split(",")
         env_files = list(filter(None, container.label(labels.ENVIRONMENT_FILE).split(",")))

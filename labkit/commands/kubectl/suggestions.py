@@ -59,8 +59,10 @@ def advise_on_kubectl(
     if not selection.help.allows(Help.GENERAL):
         return None
     explain = explain_error if has_failed else explain_output
-    line = read_line(command_tree(), text, normalize_args(argv), GLOBAL)
-    return explain(line, error, kubectl, selection)
+    args = normalize_args(argv)
+    # The whole tree imports every command, and only a misspelt one is compared with the others.
+    tree = command_tree("" if has_failed else "".join(args[:1]))
+    return explain(read_line(tree, text, args, GLOBAL), error, kubectl, selection)
 
 
 def report_error(call: Call, error: CommandError) -> None:

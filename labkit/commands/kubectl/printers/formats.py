@@ -108,18 +108,18 @@ def table_rows(
 
 def format_object(output: str, value: Json, names: Sequence[str]) -> str:
     """Format an object or a List as `-o` specifies. Raises CommandError."""
-    # Imported here because PyYAML takes longer to load than a table takes to print.
+    format_name, _, argument = output.partition("=")
+    if format_name == "name":
+        return "".join(f"{name}\n" for name in names)
+    # Imported here because PyYAML takes longer to load than a table or names take to print.
     from labkit.commands.kubectl.serialization import as_json, as_yaml
 
-    format_name, _, argument = output.partition("=")
     if format_name in ("jsonpath-file", "go-template-file", "templatefile"):
         argument = read_text(Path(argument))
         format_name = {"templatefile": "go-template"}.get(
             format_name, format_name.removesuffix("-file")
         )
     match format_name:
-        case "name":
-            return "".join(f"{name}\n" for name in names)
         case "yaml":
             return as_yaml(value)
         case "kyaml":
