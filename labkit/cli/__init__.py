@@ -14,7 +14,6 @@ from collections.abc import Callable, Sequence
 
 from labkit.base.errors import LabkitError
 from labkit.cli.subcommands import ENTRIES, load_handler
-from labkit.records.exam_journal import refuse_during_exam
 
 _ALLOCATIONS_PER_COLLECTION = 100_000
 _RECORDED = (
@@ -32,10 +31,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one command line and return its exit status. Errors go to stderr as one sentence."""
     if argv is None:
-        # This is the whole process, and mostly a short one. Collecting garbage during its imports
-        # and at its exit would take a sixth of its time.
-        gc.set_threshold(_ALLOCATIONS_PER_COLLECTION)
-        atexit.register(gc.freeze)
+        _collect_garbage_rarely()
         if isinstance(sys.stdout, io.TextIOWrapper):  # in any locale, like the Docker CLI
             sys.stdout.reconfigure(encoding="utf-8", errors=sys.stdout.errors)
     arguments = list(sys.argv[1:] if argv is None else argv)
@@ -56,6 +52,15 @@ def main(argv: Sequence[str] | None = None) -> int:
     return _reporting_errors(lambda: _run(name, rest))
 
 
+def _collect_garbage_rarely() -> None:
+    """Prepare a process that runs only one command.
+
+    Collecting garbage during the imports and at the exit would take a sixth of a short one's time.
+    """
+    gc.set_threshold(_ALLOCATIONS_PER_COLLECTION)
+    atexit.register(gc.freeze)
+
+
 def _run(name: str, args: list[str]) -> int:
     from labkit.client.selection import Selection
 
@@ -70,12 +75,15 @@ def _run(name: str, args: list[str]) -> int:
 
         return run_recorded([name, *args], run, selection)
     if name in ("drill", "review", "project", "handin", "rehearse"):
+        from labkit.records.exam_journal import refuse_during_exam
+
         refuse_during_exam(f"labkit {name}", selection.paths)
     return run(selection)
 
 
 def run_installed(program: str, argv: Sequence[str]) -> int:
     """Run `docker …`, `kubectl …` or `helm …` with the installed `program`, and record it."""
+    _collect_garbage_rarely()
     from labkit.cli.terminal.installed_client import needs_own_client, run_client
     from labkit.cli.terminal.recorded import run_recorded
     from labkit.client.selection import Selection

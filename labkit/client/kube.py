@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-import http.client
 from collections.abc import Mapping
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from labkit.client.kube_api import DEFAULT_TIMEOUT_S, KubeApi, Query
 from labkit.client.kubeconfig import KubeContext
 from labkit.client.selection import Selection
+
+if TYPE_CHECKING:
+    import http.client
 
 
 class KubeClient(KubeApi):

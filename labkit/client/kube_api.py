@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import contextlib
-import http.client
 import json
 import socket
-import ssl
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from pathlib import Path
@@ -16,11 +14,13 @@ from urllib.parse import quote, urlencode, urlsplit
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.files.text_files import read_text
 from labkit.client.connection_pool import is_reusable
-from labkit.client.dialed_connection import DialedConnection
 from labkit.client.kubeconfig import KubeContext, encode_host
 from labkit.client.streams import StreamResponse
 
 if TYPE_CHECKING:
+    import http.client
+    import ssl
+
     from labkit.client.exec_credential import Credential
     from labkit.client.websocket import WebSocket
 
@@ -135,6 +135,9 @@ class KubeApi:
         return self._new_connection(timeout)
 
     def _new_connection(self, timeout: float | None) -> http.client.HTTPConnection:
+        # HTTP and TLS would take a fifth of Tab completion, which mostly sends no request.
+        from labkit.client.dialed_connection import DialedConnection
+
         host, port = self._url.hostname or "", self._url.port or (443 if self._tls else 80)
         return DialedConnection(partial(self._dial, host, port), host, port, timeout)
 
@@ -162,6 +165,8 @@ class KubeApi:
         body: Any,
         headers: Mapping[str, str],
     ) -> http.client.HTTPResponse:
+        from http.client import HTTPException
+
         params = {k: v for k, v in (query or {}).items() if v not in (None, "", False)}
         query_string = urlencode(
             {k: "true" if v is True else v for k, v in params.items()}, doseq=True
@@ -186,7 +191,7 @@ class KubeApi:
                 "not allow",
                 hint="look for a line break or a typographic character in it",
             ) from None
-        except (OSError, http.client.HTTPException) as error:
+        except (OSError, HTTPException) as error:
             connection.close()
             if isinstance(error, ConnectionRefusedError):
                 raise CommandError(
@@ -274,6 +279,8 @@ class KubeApi:
 
     def socket(self, path: str, query: Query, protocols: tuple[str, ...]) -> WebSocket:
         """Open a WebSocket to a path. Raises KubeError."""
+        import ssl
+
         from labkit.client.websocket import WebSocket, handshake
 
         connection = self._connect(self._timeout_s)

@@ -13,7 +13,6 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from html import escape
 from typing import Any
 
 SERVER_VARIABLE = "LABKIT_JUPYTER_EXTENSION"
@@ -75,6 +74,8 @@ class _Reporter(threading.Thread):
             self._send("update_display_data", {}, {"labkit": {"phase": ""}})
 
     def _report_in_cell(self) -> None:
+        from html import escape  # a lesson's terminal has phases too, and never shows them
+
         start = time.monotonic()
         if self.ended.wait(_SHOWN_AFTER_S):
             return

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import os
 import re
 import socket
 import subprocess
@@ -21,6 +22,7 @@ from labkit.base.linux.privileges import is_administrator
 from labkit.client.shutdown import take_down
 from labkit.commands.terminal import print_error
 from labkit.lessons.copy.open_course import course_folder, open_lab
+from tests.support.fake_lab import FakeLab
 
 pytestmark = pytest.mark.long
 
@@ -171,7 +173,7 @@ def test_the_command_line_starts_without_heavy_imports() -> None:
     assert result.stderr.strip() == "[]"
 
 
-@pytest.mark.parametrize("line", ["docker ru", "docker run --na", "labkit ku"])
+@pytest.mark.parametrize("line", ["docker ru", "docker run --na", "labkit ku", "kubectl ge"])
 def test_commands_and_flags_complete_without_http(line: str) -> None:
     code = (
         f"import sys; from labkit import cli; cli.main(['completion', 'next', {line!r}]); "
@@ -182,6 +184,53 @@ def test_commands_and_flags_complete_without_http(line: str) -> None:
     )
     assert result.stdout.startswith(line.split()[-1])
     assert result.stderr.strip() == "set()"
+
+
+_EXAMINERS = {
+    *("labkit.client.diagnosis.docker_facts", "labkit.client.diagnosis.findings"),
+    *("labkit.commands.advice.state", "labkit.commands.compose_file", "yaml"),
+}
+
+
+def modules_after(statements: str, directory: Path) -> set[str]:
+    """Run Python in a terminal, where commands give advice, and return what it has imported."""
+    listing = directory / "modules"
+    code = f"import sys; {statements}; print(*sys.modules, file=open({str(listing)!r}, 'w'))"
+    screen, terminal = os.openpty()
+    with open(screen, "rb"), open(terminal, "wb"):
+        subprocess.run([sys.executable, "-c", code], stdout=terminal, stderr=terminal, check=True)
+    return set(listing.read_text().split())
+
+
+@pytest.mark.parametrize("line", ["ps", "volume ls"])
+def test_a_docker_line_that_needs_no_remark_imports_no_examination(
+    line: str, short_tmp: Path
+) -> None:
+    web = {"Id": "1", "Names": ["/web"], "Image": "web", "Created": 0, "State": "running"}
+    engine = FakeLab({"/containers/json": [web], "/volumes": {"Volumes": []}})
+    with engine.serving(short_tmp / "engine.sock") as address:
+        argv = ["docker", "-H", address, *line.split()]
+        modules = modules_after(f"from labkit import cli; assert not cli.main({argv})", short_tmp)
+    assert "labkit.commands.advice.docker" in modules
+    assert not modules & _EXAMINERS
+
+
+def test_a_kubectl_line_that_needs_no_remark_imports_no_other_command(tmp_path: Path) -> None:
+    modules = modules_after(
+        "from labkit.client.selection import Selection; "
+        "from labkit.commands.kubectl.suggestions import advise_on_kubectl; "
+        "advise_on_kubectl('', ('-n', 'shop', 'get', 'pods'), '', str, "
+        "Selection.from_environment(), has_failed=False)",
+        tmp_path,
+    )
+    commands = [name for name in modules if name.startswith("labkit.commands.kubectl.cmd.")]
+    assert commands == ["labkit.commands.kubectl.cmd.get"]
+    assert not modules & _EXAMINERS
+
+
+def test_examining_a_container_does_not_load_compose_files(tmp_path: Path) -> None:
+    modules = modules_after("import labkit.commands.advice.state", tmp_path)
+    assert not modules & {"labkit.commands.compose_file", "yaml"}
 
 
 def test_modules_in_the_working_directory_are_not_imported(
