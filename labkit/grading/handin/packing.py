@@ -24,7 +24,7 @@ from labkit.grading.submissions.uploads import EXERCISE_LIMITS, FileLimits, file
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.fingerprint import PLANTED
 from labkit.lessons.copy.copy_seed import stored_seed
-from labkit.records.course.editions import HANDOUT, is_work_directory
+from labkit.records.course.given_files import HANDOUT, is_work_directory
 from labkit.records.course.incident_files import INCIDENTS_FILE
 from labkit.records.course.notebook_file import Attachment, read_file
 from labkit.records.labs.incident_records import recorded_variants

@@ -9,7 +9,7 @@ import re
 from collections.abc import Sequence
 
 from labkit.records.course.course_copy import STATE
-from labkit.records.course.editions import HANDOUT
+from labkit.records.course.given_files import HANDOUT
 from labkit.records.course.incident_files import CARRIED
 
 HEAD_BYTES = 4096

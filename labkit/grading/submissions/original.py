@@ -11,7 +11,7 @@ from pathlib import Path
 
 from labkit.base.files.trees import copy_tree
 from labkit.lessons.checks.exercise import Exercise
-from labkit.records.course.editions import HANDOUT
+from labkit.records.course.given_files import HANDOUT
 
 
 @contextmanager

@@ -24,7 +24,6 @@ from labkit.lessons.cells.rejection import CellRejectedError
 from labkit.lessons.cells.statuses import collect_advice
 from labkit.lessons.cells.unattended import is_attended, is_unattended
 from labkit.records.course.course_location import exercise_files
-from labkit.records.course.editions import HANDOUT
 from labkit.records.course.exercise_mark import BEGIN_LINE, has_begin_line, is_exercise_notebook
 from labkit.records.course.exercise_settings import read_exercise_settings
 from labkit.records.course.exercise_source import (
@@ -32,6 +31,7 @@ from labkit.records.course.exercise_source import (
     exercise_file,
     read_exercise_notebook,
 )
+from labkit.records.course.given_files import HANDOUT
 from labkit.records.course.markup import without_marks
 from labkit.records.course.seed_cell import seed_in
 from labkit.records.grader_mode import is_nbgrader_running

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.files.working_directory import current_directory
 from labkit.base.lab.paths import LabPaths
 from labkit.cli.subcommands import load_handler
 from labkit.client import lab_selection
@@ -15,7 +16,6 @@ from labkit.client.lab_selection import current_name, find_lab, in_lesson_lab, t
 from labkit.client.lesson_labs import hold, release, use
 from labkit.client.selection import Selection
 from labkit.lessons.cells.kernel_selection import publish, return_to
-from labkit.lessons.cells.lesson_entry import current_directory
 from labkit.lessons.cells.lesson_targets import begin_lesson
 from labkit.lessons.cells.pipeline import CellRun, Slot, Stage, pipeline_of
 from labkit.lessons.cells.unattended import is_attended

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError, SystemFailure
+from labkit.base.files.working_directory import current_directory
 from labkit.base.output.sanitize import for_terminal
 from labkit.client import lesson_labs, ownership
 from labkit.client.lab_selection import in_lesson_lab
@@ -31,14 +32,6 @@ if TYPE_CHECKING:
 
 
 _ATTRIBUTE = "_labkit_lesson_entry"
-
-
-def current_directory() -> Path | None:
-    """Return the current directory, or None if it was removed."""
-    try:
-        return Path.cwd()
-    except FileNotFoundError:
-        return None
 
 
 class LessonEntry:

@@ -19,14 +19,14 @@ from labkit.base.files.trees import paths_below
 from labkit.base.version import __version__
 from labkit.lessons.checks.checks import HIDDEN_POINTS, Check
 from labkit.lessons.checks.hidden_checks import without_checks
-from labkit.records.course.editions import HANDOUT, Editions
+from labkit.records.course.editions import Editions
 from labkit.records.course.exercise_source import (
     BEFORE_CONVERSION,
     CONVERSION_KEY,
     SOLUTION_FILE,
     exercise_file,
 )
-from labkit.records.course.given_files import given_files
+from labkit.records.course.given_files import HANDOUT, given_files
 from labkit.records.course.incident_files import INCIDENTS_FILE, VARIANTS_TABLE, read_variant_lists
 from labkit.records.course.judged_by import JudgedBy
 from labkit.records.course.notebook_file import Notebook, notebook_as_stored

@@ -26,7 +26,8 @@ from labkit.lessons.progress.store import record_judging_checks
 from labkit.records.course.course_config import Course, load_course
 from labkit.records.course.course_copy import MARK, STATE, learner_lab
 from labkit.records.course.course_directory import COURSE_FILE, SOURCE
-from labkit.records.course.editions import HANDOUT, edition_folder
+from labkit.records.course.editions import edition_folder
+from labkit.records.course.given_files import HANDOUT
 from labkit.records.course.published_list import (
     LIST_FILE,
     read_list,

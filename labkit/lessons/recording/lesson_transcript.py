@@ -1,4 +1,7 @@
-"""The transcript of a lesson, in its lab's home, and the recording of a typed command in it."""
+"""The transcript of a lesson, in its lab's home, and the recording of a typed command in it.
+
+Every line in an exercise's terminal passes here, so what only some need is imported on use.
+"""
 
 from __future__ import annotations
 
@@ -17,11 +20,11 @@ from urllib.parse import quote
 from labkit.base.errors import LabkitError
 from labkit.base.files.format_version import format_version
 from labkit.base.files.stored_file import locked
+from labkit.base.files.working_directory import current_directory
 from labkit.base.lab.paths import LabPaths
 from labkit.client.lesson_labs import boot_report
 from labkit.client.lesson_variables import recorded_variables
 from labkit.client.selection import Selection
-from labkit.lessons.cells.lesson_entry import current_directory
 from labkit.lessons.checks.state.inventory import selected_inventory
 from labkit.lessons.recording.capture import record_run, stream, used_variables
 from labkit.lessons.recording.command_line import CommandLine
@@ -29,11 +32,7 @@ from labkit.lessons.recording.folder import work_paths
 from labkit.lessons.recording.recorded_ids import describe_pasted
 from labkit.lessons.recording.transcript import Entry, Transcript, edited_text, known_files
 from labkit.lessons.recording.upgrade import TRANSCRIPT_VERSION, upgrade_history
-from labkit.records.course.answers import answers_for
-from labkit.records.course.course_panel import PANEL_CELL
-from labkit.records.course.editions import is_work_directory
-from labkit.records.course.markup import is_work
-from labkit.records.course.notebook_file import read_notebook
+from labkit.records.course.given_files import is_work_directory
 from labkit.records.labs.labs import lab_at
 
 
@@ -52,6 +51,8 @@ class LessonTranscript(Transcript):
         """Create the file if there is none, with the work that `upgrade` finds."""
         if self.path.exists():
             return
+        from labkit.records.course.answers import answers_for
+
         self.lab.home.mkdir(mode=0o700, parents=True, exist_ok=True)
         with locked(self.path):
             if not self.path.exists():
@@ -102,6 +103,10 @@ class LessonTranscript(Transcript):
 
     def has_run_since_saved(self, notebook: Path) -> bool:
         """Return whether code has run that the notebook's file does not have yet."""
+        from labkit.records.course.course_panel import PANEL_CELL
+        from labkit.records.course.markup import is_work
+        from labkit.records.course.notebook_file import read_notebook
+
         runs = {}
         with suppress(OSError, LabkitError):
             saved_at, saved = notebook.stat().st_mtime, read_notebook(notebook).cells

@@ -26,7 +26,6 @@ from labkit.base.environment.real.cipher import AesGcm
 from labkit.base.errors import InvalidParameter
 from labkit.base.lab.paths import LabPaths
 from labkit.client.ownership import history, record
-from labkit.client.ownership.files import stamp
 from labkit.client.ownership.record import OwnershipEntry
 from labkit.lessons.recording.folder import FileVersion, read_version, work_files
 from labkit.lessons.recording.incident_lines import restart_line
@@ -43,6 +42,8 @@ def upgrade_history(lesson: str, root: Path, lab: LabPaths, transcript: Transcri
     old = record.entries(owner, lab)
     if not old:
         return
+    from labkit.client.ownership.files import stamp  # most callers need only TRANSCRIPT_VERSION
+
     stored, runs = _stored_commands(owner, lab), {e.step for e in old if e.kind == "run"}
     changed = {name for entry in old for name in entry.detail.get("stamps", ())}
     is_own = lesson in root.name

@@ -40,6 +40,7 @@ from labkit.records.course.exercise_source import (
     read_exercise_notebook,
     without_answers,
 )
+from labkit.records.course.given_files import HANDOUT
 from labkit.records.course.incident_files import parse_variant_lists
 from labkit.records.course.judged_by import EDITION_LINE, recorded_edition
 from labkit.records.course.notebook_file import (
@@ -52,9 +53,6 @@ from labkit.records.course.notebook_file import (
 
 EDITIONS_DIRECTORY = "earlier-editions"
 EDITIONS_FILE = "earlier-editions.json"
-
-HANDOUT = ".handout"
-"""The directory in a release that keeps the exercise as it was handed out, for rehearsals."""
 
 
 @dataclass(frozen=True)
@@ -162,11 +160,6 @@ class Editions:
             if handout.edition in self.earlier:
                 features[handout.edition] |= _features(handout.notebook)
         return features
-
-
-def is_work_directory(directory: Path, exercise: str) -> bool:
-    """Return whether a directory's files are work on an exercise, unlike a home directory's."""
-    return exercise in directory.name or (directory / HANDOUT).is_dir()
 
 
 def edition_folder(folder: Path, notebook: Path) -> Path:

@@ -14,9 +14,9 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
-from labkit.records.course.exercise_source import exercise_file
-from labkit.records.course.links import links_in
 
+HANDOUT = ".handout"
+"""The directory in a release that keeps the exercise as it was handed out, for rehearsals."""
 OWN_FILES = frozenset({"checks.py", "solution.ipynb", "exercise.toml", "README.md", "planted"})
 _LEFTOVER = re.compile(
     r"__pycache__|\.(git|ipynb_checkpoints|DS_Store|_.*|#.*|.*\.sw[op])"
@@ -45,7 +45,16 @@ def unlisted(folder: Path, listed: Sequence[str] | None) -> list[Path]:
     return sorted({folder / path.relative_to(folder).parts[0] for path in others})
 
 
+def is_work_directory(directory: Path, exercise: str) -> bool:
+    """Return whether a directory's files are work on an exercise, unlike a home directory's."""
+    return exercise in directory.name or (directory / HANDOUT).is_dir()
+
+
 def _linked(folder: Path) -> Iterator[Path]:
+    # Every line in an exercise's terminal imports this module, and reads no notebook.
+    from labkit.records.course.exercise_source import exercise_file
+    from labkit.records.course.links import links_in
+
     with suppress(InvalidParameter):  # loading the exercise reports a damaged notebook
         for name in links_in("", exercise_file(folder)):
             parts = name.split("/")

@@ -228,6 +228,11 @@ def test_a_kubectl_line_that_needs_no_remark_imports_no_other_command(tmp_path: 
     assert not modules & _EXAMINERS
 
 
+def test_recording_a_line_loads_no_notebook_and_no_course(tmp_path: Path) -> None:
+    modules = modules_after("import labkit.lessons.recording.lesson_transcript", tmp_path)
+    assert not modules & {"labkit.records.course.notebook_file", "labkit.client.trash", "tomllib"}
+
+
 def test_examining_a_container_does_not_load_compose_files(tmp_path: Path) -> None:
     modules = modules_after("import labkit.commands.advice.state", tmp_path)
     assert not modules & {"labkit.commands.compose_file", "yaml"}

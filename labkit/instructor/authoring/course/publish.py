@@ -40,7 +40,8 @@ from labkit.lessons.copy.origin import files_in, install_source
 from labkit.records.course.course_config import Course, load_course
 from labkit.records.course.course_copy import MARK, STATE
 from labkit.records.course.course_directory import COURSE_FILE, SOURCE, builtin_course
-from labkit.records.course.editions import EDITIONS_DIRECTORY, EDITIONS_FILE, HANDOUT
+from labkit.records.course.editions import EDITIONS_DIRECTORY, EDITIONS_FILE
+from labkit.records.course.given_files import HANDOUT
 from labkit.records.course.image_lock import LOCK_NAME, LockedImage, format_lock, read_lock
 from labkit.records.course.incident_files import INCIDENTS_FILE
 from labkit.records.course.links import (

@@ -9,7 +9,7 @@ from pathlib import Path
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.instructor.authoring.exercise.release import release_exercise
 from labkit.practice.exam.definition import EXAM_FILE, UNOPENED, Exam
-from labkit.records.course.editions import HANDOUT
+from labkit.records.course.given_files import HANDOUT
 from labkit.records.course.incident_files import CARRIED, INCIDENTS_FILE, carried_files
 
 

@@ -27,9 +27,8 @@ from labkit.instructor.gradebook.seeds import seeds_of, write_deliveries
 from labkit.lessons.checks.checks import HIDDEN_POINTS, load_checks
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.hidden_checks import without_checks
-from labkit.records.course.editions import HANDOUT
 from labkit.records.course.exercise_settings import read_exercise_settings
-from labkit.records.course.given_files import is_leftover, listed_entries, unlisted
+from labkit.records.course.given_files import HANDOUT, is_leftover, listed_entries, unlisted
 from labkit.records.course.incident_files import INCIDENTS_FILE, read_variant_lists
 from labkit.records.course.links import links_in, links_of_text
 from labkit.records.course.merge_conflicts import refuse_conflicts

@@ -23,7 +23,7 @@ from labkit.lessons.checks.fingerprint import (
     notebook_content,
 )
 from labkit.practice.exam.definition import is_exam
-from labkit.records.course.editions import HANDOUT, Editions
+from labkit.records.course.editions import Editions
 from labkit.records.course.exercise_source import (
     BEFORE_CONVERSION,
     CONVERSION_KEY,
@@ -31,6 +31,7 @@ from labkit.records.course.exercise_source import (
     solved,
     without_answers,
 )
+from labkit.records.course.given_files import HANDOUT
 from labkit.records.course.markup import source_of, with_source
 from labkit.records.course.notebook_file import (
     Notebook,
