@@ -2,12 +2,17 @@
 
 import csv
 import json
+import threading
 import zipfile
+from contextlib import contextmanager
 from importlib.resources import files
 from pathlib import Path
 
 import pytest
 
+from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.gradebook.record.facts import Decision, WrittenMark
+from labkit.instructor.gradebook.review.visit import Visit
 from tests.browser.conftest import ARTIFACTS
 from tests.browser.instructor.invented_class import LAPTOP, NAMES, TABLET, worksheet, write_class
 from tests.lab.grading import tiny
@@ -37,14 +42,63 @@ def page(browser):
     assert not errors
 
 
+@contextmanager
+def next_page(page):
+    """Wait after the block until another page is shown, and has taken the keys typed so far."""
+    main = page.query_selector("main")
+    yield
+    main.wait_for_element_state("hidden")
+    page.locator("main:not([aria-busy])").wait_for()
+
+
 def press(page, *steps):
     """Press the keys of each step, the last of which opens another page."""
     for keys in steps:
-        with page.expect_navigation():
+        with next_page(page):
             for key in keys.split():
                 page.keyboard.press(key)
-        if page.locator("[autofocus]").count():
-            page.locator("[autofocus]:focus").wait_for()
+
+
+@pytest.fixture
+def instructor(tmp_path):
+    write_class(tmp_path / "grades")
+    with opened(tmp_path / "grades") as instructor:
+        yield instructor
+
+
+@pytest.fixture
+def type_ahead(page, monkeypatch):
+    """Provide a function that presses keys while the server holds back the next page."""
+    is_open, render = threading.Event(), Visit.page
+    is_open.set()
+
+    def delayed(*args, **values):
+        is_open.wait(60)
+        return render(*args, **values)
+
+    def type_ahead(keys):
+        is_open.clear()
+        with next_page(page):
+            for key in keys.split():
+                page.keyboard.press(key)
+            is_open.set()
+
+    monkeypatch.setattr(Visit, "page", delayed)
+    yield type_ahead
+    is_open.set()
+
+
+def visit(page, instructor, name):
+    page.goto(instructor.server.address + instructor.get(name).address)
+    if name == "answers":
+        page.locator("[autofocus]:focus").wait_for()
+
+
+def stored(tmp_path, kind):
+    """Return the points of the recorded facts of one kind."""
+    directory = GradeDirectory(tmp_path / "grades")
+    with directory.reading():
+        return [fact.points for fact in directory.record.facts if isinstance(fact, kind)]
 
 
 def drop(page, *dropped):
@@ -62,7 +116,8 @@ def test_a_class_is_decided_marked_and_returned_with_the_keyboard(page, tmp_path
         assert page.locator("#rows th:visible").all_inner_texts() == ["Ivo Núñez"]
         press(page, "Enter")
         assert page.locator("h1").inner_text() == "Ivo Núñez"
-        page.go_back()
+        with next_page(page):
+            page.go_back()
         press(page, "Escape n", "1", "p 2 Enter", "u")  # two without a mark
         press(page, "c P D F Enter", "j", "k", "1")  # the comment outlasts a look at the next case
         press(page, "g", "2")  # four saved marks at once
@@ -83,6 +138,89 @@ def test_a_class_is_decided_marked_and_returned_with_the_keyboard(page, tmp_path
     with zipfile.ZipFile(saved[1]) as reports:
         assert len(reports.namelist()) == 60
         assert b"PDF" in reports.read(f"{NAMES[17]}_17_assignsubmission_file/feedback.html")
+
+
+@pytest.mark.release
+def test_a_mark_that_is_begun_while_its_page_loads_is_stored_whole(
+    page, instructor, type_ahead, tmp_path
+):
+    visit(page, instructor, "answers")
+    type_ahead("2 Enter 1")
+    page.keyboard.type(",5")
+    type_ahead("Enter 0 , 7 Backspace 5 c O K")
+    assert list(dict.fromkeys(stored(tmp_path, WrittenMark))) == [2, 1.5]
+    assert [page.input_value(f"[name={name}]") for name in ("points", "comment")] == ["0,5", "OK"]
+
+
+@pytest.mark.release
+def test_early_keys_decide_nothing_and_neither_does_their_rest(
+    page, instructor, type_ahead, tmp_path
+):
+    visit(page, instructor, "answers")
+    type_ahead("2 Enter 1 Enter 1")
+    page.keyboard.type(",5\n")
+    assert "Nothing on it was saved" in page.get_by_role("alertdialog").inner_text()
+    page.evaluate(files("axe_playwright_python").joinpath("axe.min.js").read_text())
+    assert page.evaluate(PROBLEMS) == []
+    page.screenshot(path=ARTIFACTS / "review-early-keys.png")
+    press(page, "Escape Enter")
+    assert list(dict.fromkeys(stored(tmp_path, WrittenMark))) == [2, 1]
+
+    type_ahead("9 Enter 1")  # too many points, so the 1 is not for this answer
+    page.get_by_role("alertdialog").wait_for()
+    assert page.input_value("[name=points]") == "9"
+
+    visit(page, instructor, "cases")
+    type_ahead("j j 1")
+    page.keyboard.press("1")
+    page.get_by_role("button", name="Close").click()
+    assert page.get_by_text("Case 3 of").count() == 1
+    assert stored(tmp_path, Decision) == []
+    type_ahead("k p")
+    press(page, "1 Enter")  # these are points, and not the first option
+    assert stored(tmp_path, Decision) == [1]
+
+
+@pytest.mark.release
+def test_back_reload_and_a_screen_reader_follow_the_pages(page, instructor, tmp_path):
+    visit(page, instructor, "answers")
+    first = page.url
+    press(page, "9 Enter")
+    assert (page.url, page.get_by_role("alert").count()) == (first, 1)
+    press(page, "Control+a 2 Enter")
+    assert page.locator("body > [aria-live]").inner_text() == "Answer 1 got 2 of 2. Answer 2 of 3"
+    count = len(stored(tmp_path, WrittenMark))
+    for move, number in ((page.go_back, 1), (page.go_forward, 2)):
+        with next_page(page):
+            move()
+        assert page.locator("h1").inner_text() == f"Answer {number} of 3"
+    page.reload()
+    assert page.locator("h1").inner_text() == "Answer 2 of 3"
+    assert len(stored(tmp_path, WrittenMark)) == count
+    with next_page(page):
+        page.get_by_role("link", name="Return marks").click()
+    assert page.title().startswith("Return marks")
+    assert page.locator("h1:focus").count() == 1
+    drop(page, ("sheet.csv", worksheet().encode()))
+
+
+@pytest.mark.release
+def test_a_form_that_gets_no_answer_keeps_what_was_typed(page, instructor):
+    visit(page, instructor, "answers")
+    page.route("**", lambda route: route.abort())
+    page.keyboard.type("1,5\n")
+    assert "does not answer" in page.get_by_role("alertdialog").inner_text()
+    assert page.input_value("[name=points]") == "1,5"
+
+
+@pytest.mark.release
+def test_an_answer_is_marked_without_javascript(browser, instructor, tmp_path):
+    with browser.new_page(java_script_enabled=False) as page:
+        page.goto(instructor.server.address + instructor.get("answers").address)
+        page.locator("[name=points]").fill("1,5")
+        page.keyboard.press("Enter")
+        page.get_by_role("heading", name="Answer 2 of 3").wait_for()
+    assert set(stored(tmp_path, WrittenMark)) == {1.5}
 
 
 @pytest.mark.release
