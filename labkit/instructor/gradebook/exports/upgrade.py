@@ -8,6 +8,7 @@ from datetime import datetime
 from labkit.base.files.written_files import WrittenFiles
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
+from labkit.instructor.gradebook.marks.grade import comments_digest
 from labkit.instructor.gradebook.marks.marking import Marks
 from labkit.instructor.gradebook.record.facts import Exported
 from labkit.instructor.gradebook.record.record import Record
@@ -16,7 +17,7 @@ _KINDS = {"*.filled.csv": "sheet", "feedback.zip": "feedback", "results.json": "
 
 
 def unrecorded_exports(directory: GradeDirectory, files: WrittenFiles) -> Iterator[Exported]:
-    """Yield a fact for each export of an earlier release, with the marks of its time."""
+    """Yield a fact for each export of an earlier release, with what it had at its time."""
     record = directory.record
     unrecorded = files.names() - {fact.file for fact in record.exports}
     for pattern, kind in _KINDS.items():
@@ -25,8 +26,10 @@ def unrecorded_exports(directory: GradeDirectory, files: WrittenFiles) -> Iterat
                 times = [datetime.fromisoformat(fact.at).timestamp() for fact in record.facts]
                 written = max(path.stat().st_mtime, times[0])
                 then = Marks(Record(record.facts[: sum(time <= written for time in times)]))
-                final = (row for row in then.grades() if row.final_score is not None)
-                yield Exported(kind, {row.student: row.score for row in final}, [], path.name)
+                final = [row for row in then.grades() if row.final_score is not None]
+                marks = {row.student: row.score for row in final}
+                comments = {row.student: comments_digest(row) for row in final if kind != "sheet"}
+                yield Exported(kind, marks, [], path.name, comments)
 
 
 def remove_review_page(directory: GradeDirectory, files: OutputFiles) -> None:

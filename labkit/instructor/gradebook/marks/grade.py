@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from dataclasses import dataclass, field
 
 from labkit.grading.reports.result import Result
@@ -128,6 +129,12 @@ def describe_adjustments(row: Grade) -> str:
         for reason, points in row.adjustments.items()
     ]
     return ", ".join([f"earned: {format_points(row.earned)}", *parts])
+
+
+def comments_digest(row: Grade) -> str:
+    """Return a digest of the instructor's comments to a student, with those on written answers."""
+    written = [(answer.id, answer.comment) for answer in row.written if answer.comment]
+    return hashlib.sha256(ascii((row.comment, written)).encode()).hexdigest()[:16]
 
 
 def report_view(row: Grade, title: str) -> StudentView:

@@ -14,7 +14,7 @@ from labkit.instructor.gradebook.exports.gradescope import gradescope_results
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.lms.matching import RosterIndex
 from labkit.instructor.gradebook.lms.roster import Roster, parse_roster
-from labkit.instructor.gradebook.marks.grade import Grade
+from labkit.instructor.gradebook.marks.grade import Grade, comments_digest
 from labkit.instructor.gradebook.operations.names import find_student
 from labkit.instructor.gradebook.operations.outcome import Outcome, write
 from labkit.instructor.gradebook.record.facts import Exported, Fact
@@ -33,6 +33,8 @@ class Export:
     platform: str
     marks: dict[str, float | None]
     """The mark of each student in it. None is a 0 for handing in nothing."""
+    comments: dict[str, str] = field(default_factory=dict)
+    """The `comments_digest` of each student, if it has comments."""
     left_out: dict[str, list[str]] = field(default_factory=dict)
     """The other students, by a reason that follows their number, as in "2 handed in nothing"."""
     column: str = ""
@@ -154,6 +156,7 @@ def feedback(directory: GradeDirectory, *, preview: bool = False) -> Export:
         count=len(plan.reports),
         platform=next(row.origin.platform for row in grades if row.origin.feedback_prefix),
         marks={row.student: row.final_score for row in plan.recipients},
+        comments={row.student: comments_digest(row) for row in plan.recipients},
         left_out=plan.left_out,
     )
 
@@ -176,13 +179,15 @@ def gradescope(directory: GradeDirectory, student: str = "") -> Export:
         count=1,
         platform="gradescope",
         marks={} if row.final_score is None else {row.student: row.final_score},
+        comments={row.student: comments_digest(row)},
     )
 
 
 def record_export(directory: GradeDirectory, export: Export, *, file: str = "") -> None:
     """Record that an export was handed over, or is written to this `file` among the grades."""
     final = (row.student for row in directory.grades() if row.final_score is not None)
-    fact = Exported(export.kind, export.marks, sorted(set(final) - export.marks.keys()), file)
+    unreachable = sorted(set(final) - export.marks.keys())
+    fact = Exported(export.kind, export.marks, unreachable, file, export.comments)
     directory.amend(lambda: [] if directory.record.exports[-1:] == [fact] else [fact])
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from labkit.base.errors import LabkitError
 from labkit.grading.review_reason import ReasonKind, has_reason
-from labkit.instructor.gradebook.exports.stale import changed_since
+from labkit.instructor.gradebook.exports.stale import changed_since, count_changes
 from labkit.instructor.gradebook.grade_directory import GradeDirectory
 from labkit.instructor.gradebook.marks.grade import Grade
 from labkit.instructor.gradebook.record.record import Record
@@ -174,18 +174,20 @@ def _next_step(grades: list[Grade], pending: int, record: Record) -> tuple[Stage
         return Stage.READY, "Return the marks."
     changed = changed_since_export(record, grades)
     if changed:
-        return Stage.READY, f"Return the marks again: {_count(len(changed), 'mark')} changed."
+        return Stage.READY, f"Return the marks again: {count_changes(changed)} changed."
     return Stage.RETURNED, "Nothing is left to do."
 
 
-def changed_since_export(record: Record, grades: list[Grade]) -> list[str]:
-    """Return the students whose marks have changed, or become final, since they were exported."""
-    changed: set[str] = set()
+def changed_since_export(record: Record, grades: list[Grade]) -> dict[str, str]:
+    """Return `changed_since` for the last exports, with the marks that have become final since."""
+    changed: dict[str, str] = {}
     for export in {fact.kind: fact for fact in record.exports}.values():
-        changed.update(changed_since(export, grades))
         final = (row.student for row in grades if row.final_score is not None)
-        changed.update(set(final) - export.marks.keys() - set(export.unreachable))
-    return sorted(changed)
+        added = set(final) - export.marks.keys() - set(export.unreachable)
+        for name, what in (changed_since(export, grades) | dict.fromkeys(added, "mark")).items():
+            if changed.get(name) != "mark":
+                changed[name] = what
+    return changed
 
 
 def _count(number: int, noun: str) -> str:

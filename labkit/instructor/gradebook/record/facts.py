@@ -238,6 +238,8 @@ class Exported(Fact):
     """The students who had a final mark, and whom this export could not give it."""
     file: str = ""
     """Its name in the directory of the grades, if it was written there."""
+    comments: dict[str, str] = field(default_factory=dict)
+    """The `comments_digest` of each student, if the export has comments."""
 
 
 @dataclass(frozen=True)

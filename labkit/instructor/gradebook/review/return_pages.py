@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.instructor.gradebook.exports.grade_sheet import assignment_columns
-from labkit.instructor.gradebook.exports.stale import changed_since
+from labkit.instructor.gradebook.exports.stale import changed_since, count_changes
 from labkit.instructor.gradebook.operations import returning
 from labkit.instructor.gradebook.operations.returning import Export
 from labkit.instructor.gradebook.publication import Publisher
@@ -62,6 +62,7 @@ def show_exports(visit: Visit) -> Reply:
         sheet=_offer(lambda: _sheet(visit)),
         feedback=_offer(lambda: returning.feedback(directory, preview=True)),
         exported={kind: (f.at, changed_since(f, visit.grades)) for kind, f in last.items()},
+        count_changes=count_changes,
     )
 
 

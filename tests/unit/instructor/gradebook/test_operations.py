@@ -131,6 +131,9 @@ def test_the_term_follows_an_exercise_to_its_return(grades):
     assert step() == (Stage.READY, "Return the marks.")
     returning.record_export(grades, returning.filled_sheet(grades))
     assert step()[0] == Stage.RETURNED
+    returning.record_export(grades, returning.feedback(grades))
+    cases.set_mark(grades, "Ada Quill_1", None, "Good.")
+    assert step() == (Stage.READY, "Return the marks again: 1 comment changed.")
     cases.set_mark(grades, "Ada Quill_1", "2", None)
     assert step() == (Stage.READY, "Return the marks again: 1 mark changed.")
     assert term.csv().splitlines()[1] == "Ada Quill,ada@example.edu,2,2"

@@ -187,14 +187,42 @@ def test_no_export_keeps_a_mark_that_has_become_undecided(classroom):
     assert Path("grades/results.json").read_text() == "edited"
 
 
+def test_a_changed_comment_outdates_the_exports_that_have_comments(classroom):
+    download(classroom, ADA, THREE, "--roster", sheet(TUESDAY))
+    classroom.labkit("gradebook", "mark", "grades", "Ada", "--comment", "Fine.")
+    fill(classroom, "sheet.csv")
+    classroom.labkit("gradebook", "feedback", "grades")
+    classroom.labkit("gradebook", "gradescope", "grades", "Ada")
+    Path("grades/results.json").write_text("edited")
+    classroom.labkit("gradebook", "mark", "grades", "Ada", "--comment", "Fine.")
+    assert Path("grades/feedback.zip").exists()
+    classroom.labkit("gradebook", "mark", "grades", "Ada", "--comment", "Good.")
+    assert not Path("grades/feedback.zip").exists()
+    assert "feedback.zip had comments that have changed, and was removed" in classroom.out
+    assert "results.json has comments that have changed; do not upload it" in classroom.out
+    assert Path("grades/results.json").read_text() == "edited"
+    assert Path("grades/sheet.filled.csv").exists()
+
+
+def test_an_export_that_was_recorded_without_comments_still_opens(classroom):
+    download(classroom, ADA, THREE, "--roster", sheet(TUESDAY))
+    classroom.labkit("gradebook", "feedback", "grades")
+    record = Path("grades/grader/record.jsonl")
+    text, count = re.subn(r', "comments": \{.*?\}', "", record.read_text())
+    record.write_text(text)
+    assert (count, row().final_score) == (1, 3)
+
+
 def test_an_export_of_an_earlier_release_is_withdrawn_too(classroom):
     download(classroom, ADA, THREE, "--roster", sheet(TUESDAY))
     record = Path("grades/grader/record.jsonl")
     record.write_text(re.sub(r'"at": "\d{4}', '"at": "2001', record.read_text()))
-    exported_files(Path("grades")).write("old.filled.csv", b"3")
-    os.utime("grades/old.filled.csv", (1.1e9, 1.1e9))
+    for name in ("old.filled.csv", "feedback.zip"):
+        exported_files(Path("grades")).write(name, b"3")
+        os.utime(f"grades/{name}", (1.1e9, 1.1e9))
     classroom.labkit("gradebook", "mark", "grades", "Ada", "--comment", "Fine.")
     assert Path("grades/old.filled.csv").exists()
+    assert not Path("grades/feedback.zip").exists()
     fill(classroom, sheet(FRIDAY))
     assert not Path("grades/old.filled.csv").exists()
 

@@ -203,6 +203,15 @@ def test_the_exports_leave_out_what_is_undecided_and_say_so(page):
     assert "1 mark changed since your download Ada" in instructor.get("return").text
 
 
+def test_a_new_comment_on_a_written_answer_outdates_the_downloaded_reports(page):
+    instructor = page(moodle("Ada", 1, written=[WrittenAnswer("why", "Why?", 2, "Because.")]))
+    instructor.get("answers").press("Save", points="1")
+    instructor.get("return").press("feedback.zip")
+    assert "changed since" not in instructor.get("return").text
+    instructor.get("answers").press("Save", comment="Say why.")
+    assert "1 comment changed since your download Ada" in instructor.get("return").text
+
+
 def test_on_another_platform_the_table_returns_the_marks(page):
     instructor = page(result(student="ada")).get("return")
     assert "ada,03-walls,1.5" in instructor.press("CSV").html
