@@ -223,7 +223,11 @@ def _decode(data: bytes) -> dict[str, Any]:
     except UnicodeDecodeError:
         raise InvalidParameter("the file is not text, so it cannot be a notebook") from None
     except ValueError as error:
-        raise InvalidParameter(f"the file is not a notebook: not JSON ({error})") from None
+        where = f"line {error.lineno}" if isinstance(error, json.JSONDecodeError) else "it"
+        raise InvalidParameter(
+            f"the file is cut off or damaged ({where} is not JSON); "
+            "its author can save it again in Jupyter, or use an earlier copy"
+        ) from None
     if not isinstance(document, dict):
         raise InvalidParameter("the file is not a notebook: JSON without an object at its top")
     return document

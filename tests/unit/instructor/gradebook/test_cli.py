@@ -50,6 +50,10 @@ def test_a_damaged_or_missing_notebook_gets_no_score_and_is_listed_for_review(cl
     classroom.grade()
     assert classroom.scores == {"ada": "5", "bo": "", "cy": ""}
     assert [text.split(":")[0] for text in classroom.review.values()] == ["unreadable", "missing"]
+    assert classroom.review["bo"].endswith(
+        "the file is cut off or damaged (line 1 is not JSON); "
+        "its author can save it again in Jupyter, or use an earlier copy"
+    )
     assert "2 to review, 0 similar: labkit gradebook review grades" in classroom.out
 
 
