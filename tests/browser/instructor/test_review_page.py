@@ -45,10 +45,9 @@ def page(browser):
 @contextmanager
 def next_page(page):
     """Wait after the block until another page is shown, and has taken the keys typed so far."""
-    main = page.query_selector("main")
+    page.locator("main").evaluate("main => main.classList.add('left')")
     yield
-    main.wait_for_element_state("hidden")
-    page.locator("main:not([aria-busy])").wait_for()
+    page.locator("main:not(.left, [aria-busy])").wait_for()
 
 
 def press(page, *steps):
