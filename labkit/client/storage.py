@@ -96,9 +96,11 @@ def list_parts(paths: LabPaths) -> list[Part]:
 
 def _loss(lab: LessonLab) -> str:
     home = lab.paths.home
-    if (home / DISK).exists():
-        return "its containers, images, volumes and clusters"
     losses = []
+    if not lab.name.startswith("chapter") and any(home.glob("transcripts/*.jsonl")):
+        losses.append("the transcript for Hand in")
+    if (home / DISK).exists():
+        return "; ".join([*losses, "its containers, images, volumes and clusters"])
     if volumes := sorted(
         path.name[:12] if len(path.name) == _ANONYMOUS_NAME_LENGTH else path.name
         for path in home.glob("hosts/*/docker/volumes/*/")
