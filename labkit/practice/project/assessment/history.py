@@ -24,6 +24,8 @@ class History(NamedTuple):
     version: str = ""
     earlier: str = ""
     obstacle: str = ""
+    is_cut_off: bool = False
+    """Whether there is an earlier commit, which this shallow clone lacks."""
 
 
 def _git(directory: Path, *args: str) -> str:
@@ -58,17 +60,20 @@ def history_of(directory: Path, over: str) -> History:
         )
     if not is_tracked:
         return History(obstacle="the project has no commit in Git, and so no earlier version")
-    # A new or edited description is no new version of the application.
+    # A new or edited description is no new version of the application. Nor is an untracked file,
+    # such as a pipeline's report: it would have HEAD released over itself.
     files = (".", f":(exclude){FILE}")
-    has_changes = bool(_git(directory, "status", "--porcelain", "--", *files))
+    has_changes = bool(_git(directory, "status", "--porcelain", "-uno", "--", *files))
     version = f"{head} with uncommitted changes" if has_changes else head
     if over or has_changes:
         return History(version, _commit(directory, over or "HEAD"))
     latest = _git(directory, "rev-list", "-1", "--first-parent", "HEAD", "--", *files)
     if earlier := _commit(directory, f"{latest}^"):
         return History(version, earlier)
-    obstacle = "the repository has no earlier commit; a shallow clone needs a depth of 2 or more"
-    return History(version, obstacle=obstacle)
+    if _git(directory, "rev-parse", "--is-shallow-repository") == "true":
+        obstacle = "this shallow clone lacks the earlier version; run git fetch --unshallow"
+        return History(version, obstacle=obstacle, is_cut_off=True)
+    return History(version, obstacle="the repository has no earlier commit")
 
 
 def export(directory: Path, commit: str, copy: Path, target: Path) -> None:

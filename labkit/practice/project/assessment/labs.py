@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 from queue import SimpleQueue
 
@@ -69,6 +70,13 @@ def assess(
                 results[result.key] = result
                 on_result(result)
     ordered = {step.key: results[step.key] for lab in plan.labs for step in steps_of(lab)}
+    # A pipeline clones one commit by default, and must not pass without the release for that.
+    omissions = [
+        replace(item, outcome="undecided")
+        if history.is_cut_off and item.reason == history.obstacle
+        else item
+        for item in plan.omissions
+    ]
     areas = [area.title for area in AREAS]
     return Assessment(
         name=application.image,
@@ -76,7 +84,7 @@ def assess(
         earlier="" if no_release else history.earlier,
         started_at=started_at,
         seconds=round(time.time() - started_at, 1),
-        results=sorted([*ordered.values(), *plan.omissions], key=lambda r: areas.index(r.area)),
+        results=sorted([*ordered.values(), *omissions], key=lambda r: areas.index(r.area)),
     )
 
 

@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 from labkit.base.files.git_environment import git_environment
-from labkit.practice.project.assessment.history import export, history_of
+from labkit.practice.project.assessment.history import History, export, history_of
 
 
 def commit(repository, files):
@@ -33,10 +33,23 @@ def test_the_earlier_version_is_the_last_one_that_differs(project):
     assert "no earlier commit" in history_of(project, "").obstacle
     commit(project.parent, {"api/app": "2"})
     last = commit(project.parent, {"other/app": "3", "api/labkit.toml": ""})
-    assert history_of(project, "") == (last, first, "")
+    assert history_of(project, "") == History(last, first)
+    (project / "report.html").touch()
+    assert history_of(project, "") == History(last, first)
     (project / "app").write_text("4")
-    assert history_of(project, "") == (f"{last} with uncommitted changes", last, "")
+    assert history_of(project, "") == History(f"{last} with uncommitted changes", last)
     assert history_of(project, "HEAD~2").earlier == first
+
+
+def test_a_shallow_clone_is_told_from_a_first_commit(project, tmp_path):
+    commit(project.parent, {"api/app": "1"})
+    assert not history_of(project, "").is_cut_off
+    commit(project.parent, {"api/app": "2"})
+    command = ["git", "clone", "-q", "--depth=1", project.parent.as_uri(), tmp_path / "clone"]
+    subprocess.run(command, env=git_environment(), check=True)
+    history = history_of(tmp_path / "clone/api", "")
+    assert history.is_cut_off
+    assert "git fetch --unshallow" in history.obstacle
 
 
 def test_the_export_has_the_commit_with_todays_description_and_ignored_files(project, tmp_path):
