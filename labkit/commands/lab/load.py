@@ -87,6 +87,7 @@ there were others, and 2 if the run was inconclusive.
 --disturb string       | Test with all, or some of crash,delete,scale,node,drain,rollout,outage,hang
 --release list         | Versions to release, as [FIRST,]SECOND: images, or paths of manifests
 --aim strings          | Workloads to disturb, such as statefulset/db, or all; by default, SERVICE
+--force                | Disturb a cluster or engine outside the lab without asking
 --json                 | Print JSON for use in scripts
 """,
 )
@@ -100,6 +101,7 @@ class _Test:
     command: list[str]
     course: Course | None
     as_json: bool
+    is_forced: bool
 
     @property
     def reads_back(self) -> bool:
@@ -130,6 +132,8 @@ def run(
     lab, _, note = load_source(
         test.body["service"], lambda: lab, is_sending=True, selection=selection
     )
+    if not _may_begin(test, lab, surface):
+        raise CommandError('nothing was changed; to test the lab, run: eval "$(labkit env)"', 1)
     load: LoadSummary = lab.json("POST", "/v1/loads", test.body)
     running = RunningLoad(lab, load["id"], lambda line: surface.err(f"{for_terminal(line)}\n"))
     is_about_application = (
@@ -159,6 +163,24 @@ def run(
     if test.reads_back and code == 0:
         code = _EXIT_CODES[load["writes"]["verdict"]]
     return code or (_EXIT_CODES["inconclusive"] if load.get("untested") else 0)
+
+
+def _may_begin(test: _Test, source: LabClient, surface: Surface) -> bool:
+    """Ask before anything is broken outside the lab, which a forgotten KUBECONFIG may select.
+
+    A script is not asked: it has chosen its cluster.
+    """
+    from labkit.client.targets.source import PublicApiSource
+
+    if not (test.course and isinstance(source, PublicApiSource)):
+        return True
+    if test.is_forced or not surface.interactive:
+        return True
+    question = (
+        f"This stops and replaces containers outside the lab, on {source.target.description}. "
+        "Continue? [y/N] "
+    )
+    return surface.ask(for_terminal(question), flag="--force").strip().lower() in ("y", "yes")
 
 
 def _keep_drawing(running: RunningLoad, show_picture: Callable[[LoadTimeline], None]) -> None:
@@ -215,7 +237,9 @@ def _parse(words: list[str], selection: Selection, surface: Surface, prog: str) 
         body["keep-alive"] = True
     if (command or course) and not flags.given("seconds"):
         body["seconds"] = _SECONDS_OF_A_COMMAND
-    return _Test(body=body, command=command, course=course, as_json=flags["json"])
+    return _Test(
+        body=body, command=command, course=course, as_json=flags["json"], is_forced=flags["force"]
+    )
 
 
 def _announce(load: LoadSummary, note: str, test: _Test, running: RunningLoad) -> None:

@@ -68,7 +68,7 @@ LINES = {
     "load --timeout 1 --rate 1 --seconds 0.1 --port 80 --path / --namespace default absent": 1,
     "load --disturb all --host a.test --json absent": 1,
     "load --request PUT --data a={{id}} --header A:b --read / --read-timeout 1 absent": 1,
-    "load --disturb crash --aim all compose/absent": 1,
+    "load --disturb crash --aim all --force compose/absent": 1,
     "load --scenario absent.toml --release shop:1,shop:2 absent": None,
     "capture --packets 1 --seconds 0.1 --write a.pcap --all-hops --overlay absent": 1,
     "grade --force --jobs 1 --kernel machine --resume --no-resume --out out --seed 1 "

@@ -2,8 +2,9 @@
 
 import pytest
 
-from labkit.base.errors import InvalidParameter
+from labkit.base.errors import CommandError, InvalidParameter
 from labkit.cli import COMMANDS, main
+from labkit.client.selection import Selection
 from labkit.commands.lab import kube, load
 from labkit.commands.surface import BufferSurface
 from tests.support.fake_lab import FakeLab
@@ -89,6 +90,22 @@ def test_load_finds_its_requests_in_the_project(tmp_path, monkeypatch, line, ser
     monkeypatch.chdir(tmp_path)
     load.run(line.split(), (lab := lab_with(LOAD)).lab_client(), BufferSurface())
     assert (lab.calls[0][2]["service"], lab.calls[0][2]["path"]) == (service, path)
+
+
+def test_load_asks_before_it_disturbs_another_cluster(tmp_path, monkeypatch):
+    (tmp_path / "config").write_text(
+        "current-context: staging\n"
+        "contexts: [{name: staging, context: {cluster: staging}}]\n"
+        "clusters: [{name: staging, cluster: {server: 'http://127.0.0.1:1'}}]\n"
+    )
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
+    lab, surface = lab_with(LOAD), BufferSurface(answers=[""])
+    client = lab.lab_client()
+    client.selection = Selection.from_environment()
+    with pytest.raises(CommandError, match="nothing was changed"):
+        load.run(["deployment/web", "--disturb", "all"], client, surface)
+    assert "staging" in surface.stdout
+    assert lab.calls == []
 
 
 def test_a_lower_rate_than_requested_is_reported():
