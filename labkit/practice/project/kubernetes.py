@@ -6,7 +6,7 @@ import json
 import re
 import shlex
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import cached_property, partial
 from pathlib import Path
 
@@ -24,11 +24,12 @@ from labkit.lessons.checks.state.commands import recording
 from labkit.lessons.checks.state.engine_view import Container, ExecResult
 from labkit.lessons.checks.state.errors import CannotJudge
 from labkit.lessons.checks.state.world import World
-from labkit.load.application import FILE, Application
+from labkit.load.application import FILE, Application, repository_of
 from labkit.load.exchange import Target
 from labkit.practice.drills.instances import Shell
 from labkit.practice.project import manifests
 from labkit.practice.project.builds import valid_references
+from labkit.practice.project.compose import ComposeTrial
 from labkit.practice.project.manifests import WORKLOADS, images_of, name_of, of_kind
 from labkit.practice.project.members import Member, member_of_job, member_of_pod
 from labkit.practice.project.runner import Unmet, require, stdout_of, tail
@@ -146,17 +147,49 @@ class KubeTrial(Trial):
     def find(self, name: str, *kinds: str) -> JsonDict:
         """Return the only object of these kinds that a name of the description means."""
         candidates = of_kind(self.objects, *kinds)
-        matches = manifests.called(candidates, name)
-        if not matches and name == self.app.service:  # a chart names it after the release
-            matches = manifests.called(candidates, self.release)
-        if not matches and name == self.app.service and self.uses_chart:
-            matches = manifests.main_of([obj for obj in candidates if self._runs_image(obj)])
+        matches = self._matches(name, candidates)
         found = f"there are {len(matches)}"
         if not matches and candidates:
             found = f"there are only {', '.join(map(name_of, candidates))}"
         expected = f"one {' or '.join(kinds[:2])} named {name}, as {FILE} says"
         require(len(matches) == 1, found, expected)
         return matches[0]
+
+    def _matches(self, name: str, candidates: list[JsonDict]) -> list[JsonDict]:
+        """Return the objects that have a name, or else the image that Compose has under it."""
+        matches = manifests.called(candidates, name)
+        if name != self.app.service:
+            if not matches and (image := self._compose_image(name)):
+                return [obj for obj in candidates if image in map(repository_of, images_of(obj))]
+            return matches
+        # A chart names it after the release.
+        matches = matches or manifests.called(candidates, self.release)
+        own = list(filter(self._runs_image, candidates))
+        is_misnamed = own and not any(obj in own for obj in matches)
+        if is_misnamed and (self.uses_chart or self._compose_image(name)):
+            # Workers may run the same image, but no Service leads to them.
+            services = of_kind(self.objects, "Service")
+            served = [obj for obj in own if any(manifests.selects(s, obj) for s in services)]
+            return manifests.main_of(served or own)
+        return matches
+
+    def _compose_image(self, name: str) -> str:
+        """Return the repository of a Compose service's image, or "" if there is no such service.
+
+        The poll's milestones prescribe its names, so they are the same in all of its files.
+        """
+        compose = ComposeTrial(self.directory, self.app)
+        if compose.has_file and not self.app.requirements:
+            with suppress(Unmet), recording():
+                if (service := (compose.model.get("services") or {}).get(name)) is not None:
+                    return repository_of(service.get("image") or name)
+        return ""
+
+    def external_stores(self) -> list[str]:
+        """Return the stores that only Compose runs, as when a cluster uses a managed database."""
+        workloads = of_kind(self.stated_objects(), *WORKLOADS)
+        absent = (name for name in self.app.stores if not self._matches(name, workloads))
+        return list(filter(self._compose_image, absent))
 
     def _runs_image(self, workload: JsonDict) -> bool:
         return self.image in map(self.built_as, images_of(workload))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
@@ -134,9 +135,10 @@ def steps_of(lab: list[Deployment]) -> list[Step]:
 def plan_of(directory: Path, application: Application, no_release: str) -> Plan:
     """Return the plan for a project. `no_release` says why there is no earlier version, if so."""
     plan = Plan(application)
-    compose, cluster = ComposeTrial(directory, application), ChartTrial(directory, application)
+    compose = ComposeTrial(directory, application)
     has_compose = compose.runs_service
-    has_objects = cluster.has_chart or cluster.has_manifests
+    no_cluster = _why_no_cluster(_cluster_trial(directory, application))
+    has_objects = not no_cluster
     containers = list(_image_alone(plan, directory, has_compose=has_compose))
     if has_compose:
         containers.append(_compose(plan, compose, is_shipped=not has_objects))
@@ -147,15 +149,10 @@ def plan_of(directory: Path, application: Application, no_release: str) -> Plan:
         containers.append(_stack(plan, stack))
     plan.labs.append(containers)
     if has_objects:
-        trial = cluster if cluster.has_chart else KubeTrial(directory, application)
-        plan.labs.append([_cluster(plan, trial)])
+        plan.labs.append([_cluster(plan, _cluster_trial(directory, application))])
     else:
-        reason = (
-            f"there are no manifests in {application.manifests[0]}/ and no chart in "
-            f"{application.chart}/; `manifests` or `chart` in labkit.toml names another place"
-        )
-        plan.omit(KUBERNETES, "kubernetes", "The application in a cluster", reason)
-        reason = "they are judged in a cluster, and the project has no manifests"
+        plan.omit(KUBERNETES, "kubernetes", "The application in a cluster", no_cluster)
+        reason = "they are judged only in a cluster"
         plan.omit(PRIVILEGES, "privileges", "Capabilities, tokens and network policies", reason)
     release = plan.steps(RELEASE, replaces_earlier_version)
     if not (has_objects or has_compose):
@@ -164,12 +161,34 @@ def plan_of(directory: Path, application: Application, no_release: str) -> Plan:
     elif no_release:
         plan.omit_steps(release, no_release)
     else:
-        trial = cluster if cluster.has_chart else KubeTrial(directory, application)
-        plan.labs.append([Deployment(trial if has_objects else compose, [], release)])
+        trial = _cluster_trial(directory, application) if has_objects else compose
+        plan.labs.append([Deployment(trial, [], release)])
     if (directory / HOOK).exists():
         reason = "it makes deployments of its own; `labkit project check 13` pushes through it"
         plan.omit(RELEASE, "hook", f"The pipeline in {HOOK}", reason)
     return plan
+
+
+def _cluster_trial(directory: Path, application: Application) -> KubeTrial:
+    trial = ChartTrial(directory, application)
+    return trial if trial.has_chart else KubeTrial(directory, application)
+
+
+def _why_no_cluster(trial: KubeTrial) -> str:
+    """Return why the application cannot be tried in a cluster, or "" if it can."""
+    if not (trial.has_chart or trial.has_manifests):
+        return (
+            f"there are no manifests in {trial.app.manifests[0]}/ and no chart in "
+            f"{trial.app.chart}/; `manifests` or `chart` in labkit.toml names another place"
+        )
+    with suppress(LabkitError):  # the first gate reports it
+        if stores := " and ".join(trial.external_stores()):
+            files = "chart has" if trial.has_chart else "manifests have"
+            return (
+                f"the {files} no workload with the name or the image of {stores}, and the "
+                "check's cluster can reach no store outside it"
+            )
+    return ""
 
 
 def _runs_alone(application: Application, *, has_compose: bool) -> bool:
