@@ -96,6 +96,7 @@ class CoursePanel {
     };
     widget.onAfterShow = widget.onAfterHide = followVisibility;
     document.addEventListener("visibilitychange", followVisibility);
+    app.shell.addClass("lkp-has-course");
     app.shell.add(widget, "left", { rank: 50 });
     app.restored.then(() => app.shell.mode === "multiple-document" && app.shell.activateById(widget.id));
 

@@ -146,7 +146,10 @@ export class Workspace {
   #join(widget) {
     this.#members.add(widget);
     widget.addClass("lkp-beside");
+    this.app.shell.addClass("lkp-has-workspace");
     widget.disposed.connect(() => {
+      const isBeside = (other) => other !== widget && other.hasClass("lkp-beside");
+      this.app.shell.toggleClass("lkp-has-workspace", this.#widgets.some(isBeside));
       if (!this.#members.delete(widget)) return;
       this.#store();
       if (!this.isOpen) this.#fitSidebar();
