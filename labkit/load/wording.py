@@ -120,7 +120,7 @@ WORDINGS = {
         "no timeout",
         "While {dependency} did not answer, requests waited {detail} s without any response.",
         "Give every call to it a timeout, for connecting and for the answer, and then respond with "
-        "an error. If yours is longer on purpose, raise --timeout above it.",
+        "an error. If yours is longer on purpose, give `load` a --timeout above it.",
     ),
     Kind.RESTARTED: Wording(
         "restarted with its dependency",

@@ -174,9 +174,9 @@ def has_no_secret(trial: Trial) -> Verdict:
     return expect(
         not layers,
         expected="the password in no layer",
-        found=f"it is in layer {', '.join(map(str, layers))}",
-        hint="Copy only what is needed, or run `echo .env >> .dockerignore`. A later `rm` only "
-        "hides it.",
+        found=f"the password is in layer {', '.join(map(str, layers))}",
+        hint="Copy only what is needed, or add the line `.env` to "
+        f"{path.with_name('.dockerignore')}. A later `rm` only hides it.",
     )
 
 

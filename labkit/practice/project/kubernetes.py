@@ -199,7 +199,15 @@ class KubeTrial(Trial):
         services = of_kind(self.objects, "Service")
         selecting = [item for item in services if manifests.selects(item, self.workloads[name])]
         if not selecting:
-            return self.find(name, "Service")
+            workload = name_of(self.workloads[name])
+            # One of that name is deployed all the same, so that the cluster shows what is wrong.
+            selecting = self._matches(name, services) or manifests.called(services, workload)
+            found = f"no selector of {', '.join(map(name_of, services))} matches their labels"
+            require(
+                len(selecting) == 1,
+                found if services else "there is no Service",
+                f"a Service for the Pods of {workload}",
+            )
 
         def rank(service: JsonDict) -> tuple[bool, bool]:
             is_headless = service["spec"].get("clusterIP") == "None"

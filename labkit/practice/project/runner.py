@@ -27,6 +27,7 @@ from labkit.records.grader_mode import is_grading
 TIMED_OUT = 124
 """The status of a command that was ended, as with timeout(1)."""
 COMMAND_S = 240.0
+_SUCCESS = "the last command below succeeds"
 
 
 class Unmet(Missing):
@@ -34,6 +35,13 @@ class Unmet(Missing):
 
     def __init__(self, problem: str = "", expected: str = "a project that runs") -> None:
         super().__init__(expected, found=problem)
+
+    @property
+    def reason(self) -> str:
+        """The problem as a clause, for a reader who does not see the commands."""
+        if self.expected == _SUCCESS:
+            return f"a command has failed: {self.found}"
+        return f"expected {self.expected}; {self.found}"
 
 
 def require(condition: object, problem: str, expected: str = "a project that runs") -> None:
@@ -59,7 +67,7 @@ def stdout_of(result: ExecResult) -> str:
         has_timed_out = result.exit_code == TIMED_OUT
         error = "" if has_timed_out else error_excerpt(result.output)
         problem = error or ("it did not end" if has_timed_out else "it failed")
-        unmet = Unmet(problem, "the last command below succeeds")
+        unmet = Unmet(problem, _SUCCESS)
         unmet.is_error = bool(error)
         raise unmet
     return result.stdout

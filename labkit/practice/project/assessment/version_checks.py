@@ -41,7 +41,7 @@ def _untested_unless(premise: str) -> Iterator[None]:
     try:
         yield
     except Unmet as error:
-        raise NotApplicable(f"{premise}: expected {error.expected}; {error.found}") from None
+        raise NotApplicable(f"{premise}: {error.reason}") from None
 
 
 @requirement("This version replaces the earlier one under load, and can be taken back")

@@ -127,7 +127,7 @@ def running_copy(
     try:
         trial = trial_for(model.platform, directory, parse_application(facts, directory))
     except Unmet as error:
-        raise Unavailable(f"expected {error.expected}, but {error.found}") from None
+        raise Unavailable(error.reason) from None
     images = {name for name in trial.build_images() | trial.images() if not trial.built_as(name)}
     expected = {
         service.name: bool(service.ports or service.role)

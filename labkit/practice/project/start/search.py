@@ -11,7 +11,7 @@ from pathlib import Path
 _DEPTH_MAX = 4
 _FILES_MAX = 50_000
 _FOREIGN = {"node_modules", "vendor", "venv", "site-packages", "__pycache__"}
-_DOCKERFILE = re.compile(r"(?i)(.+\.)?(docker|container)file([._-](?!.*(ignore|md)$).+)?")
+_DOCKERFILE = re.compile(r"(?i)(.+\.)?(docker|container)file([._-](?!.*(ignore|md|png|jpe?g)$).+)?")
 _COMPOSE_FILE = re.compile(r"(?i)(.+[._-])?compose([._-].+)?\.ya?ml")
 
 

@@ -48,6 +48,14 @@ def test_of_two_stores_with_that_image_neither_is_guessed(trial_of):
         trial.load()
 
 
+def test_a_wrong_selector_is_not_reported_as_a_wrong_name(trial_of):
+    with pytest.raises(Unmet) as caught:
+        trial_of({"shop": "shop", "db": "postgres"}).load()
+    assert caught.value.reason == (
+        "expected a Service for the Pods of shop; no selector of door matches their labels"
+    )
+
+
 def test_with_a_store_outside_the_cluster_the_disturbances_are_made_in_compose(trial_of):
     trial = trial_of({"server": "shop"})
     plan = plan_of(trial.directory, trial.app, "")

@@ -57,6 +57,11 @@ def test_ports_and_directories_are_not_taken_from_a_dockerfile(shop: Path) -> No
     assert read(shop).facts == {"image": "my-shop", "service": "my-shop"}
 
 
+def test_a_picture_of_a_dockerfile_is_no_candidate(shop: Path) -> None:
+    write(shop, {"Dockerfile": "FROM python", "notes/1.Dockerfile.png": ""})
+    assert read(shop).facts["image"] == "my-shop"
+
+
 def test_the_server_is_asked_for_unless_the_run_shows_it(shop: Path) -> None:
     compose = """services:
       edge: {build: {context: ., dockerfile: edge/Dockerfile}, ports: ["80:80"]}
