@@ -50,7 +50,7 @@ class Response(NamedTuple):
 
     exchange: Exchange
     status: int
-    """0 if there was no complete response."""
+    """0 if there was no complete response, and 200 for a redirect that shows a write."""
     ids: Counter[str]
     refusal: str
     """The error or the redirect that it is, without anything that varies by the write."""
@@ -96,11 +96,18 @@ class ControlledReads:
             return Response(exchange, exchange.status * (stage == "status"), Counter(), "", reason)
         if exchange.is_truncated:
             return Response(exchange, 0, Counter(), "", "the response is larger than 32 MiB")
-        ids = Counter(match.decode() for match in self._pattern.findall(exchange.body))
+        # A redirect can only repeat an ID that the request has, as when it adds a slash.
+        is_asked_by_id = self._read.has_id or self._pattern.search(exchange.request.path.encode())
+        if not is_asked_by_id and (ids := self._ids_in(refusals.record_in_redirect(exchange))):
+            return Response(exchange, 200, ids, "", refusals.describe(exchange))
+        ids = self._ids_in(exchange.body)
         refusal = refusals.redirect_of(exchange) or refusals.error_in(exchange)
         status = 401 if refusals.asks_for_login(exchange) and refusal else exchange.status
         general = re.sub(r"[\w-]*\d[\w-]*", "", refusal) or refusal
         return Response(exchange, status, ids, general, refusals.describe(exchange))
+
+    def _ids_in(self, content: bytes) -> Counter[str]:
+        return Counter(match.decode() for match in self._pattern.findall(content))
 
     async def _keep_to_rate(self) -> None:
         if self._is_limited:

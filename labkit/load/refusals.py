@@ -36,6 +36,16 @@ def redirect_of(exchange: Exchange) -> str:
     return path_of(exchange.header("location"), exchange.request.path)
 
 
+def record_in_redirect(exchange: Exchange) -> bytes:
+    """Return the address and the body of a redirect, or b"" for a refusal or another response.
+
+    A URL shortener has no other way to show what it has stored.
+    """
+    if not 300 <= exchange.status < 400 or asks_for_login(exchange) or error_in(exchange):
+        return b""
+    return f"{exchange.header('location')}\n".encode(errors="replace") + exchange.body
+
+
 def asks_for_login(exchange: Exchange) -> bool:
     """Return whether a response wants a login, or a new one."""
     page = redirect_of(exchange).partition("?")[0]

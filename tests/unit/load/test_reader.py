@@ -71,6 +71,16 @@ async def test_exactly_the_missing_writes_are_lost_however_absence_looks(respond
         assert result[0] == states
 
 
+@pytest.mark.parametrize("absent", [(404, ""), (302, "", "Location: /")], ids=str)
+async def test_a_redirect_to_the_stored_address_shows_a_write(absent):
+    def shortener(key, stored):
+        is_known = int(key) < len(stored)
+        return (307, "", f"Location: https://shop/{stored[int(key)]}") if is_known else absent
+
+    for keep, states in ((slice(None), "pppppp"), (slice(3), "ppplll")):
+        assert (await read(shortener, BY_NUMBER, keep=keep))[0] == states
+
+
 async def test_a_store_that_needs_a_moment_gets_it():
     reads = Counter()
 
@@ -158,6 +168,7 @@ async def test_a_compressed_list_is_read():
         (lambda key, _: (200, {"error": f"cannot select {key}"}), "an error with status 200"),
         (lambda *_: (302, "", "Location: /login?next=/"), "the login is not accepted"),
         (lambda *_: (301, "", "Location: https://shop/a/"), "a redirect to /a/"),
+        (lambda key, _: (308, "", f"Location: /{key}/"), "a redirect to /"),
         (lambda *_: (429, ""), "a rate limit"),
         (lambda key, _: store(key, IDS), "after a fresh write"),
     ],

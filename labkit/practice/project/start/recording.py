@@ -88,8 +88,10 @@ class Recorded(Exchange):
         return any(text in field.value for field in self.fields)
 
     def shows(self, text: str) -> bool:
-        """Return whether the response is a success whose body contains a text."""
-        return self.has_succeeded and self.status < 300 and text.encode() in self.body
+        """Return whether the response is a success whose body contains a text, or leads to it."""
+        if self.status >= 300:
+            return not self.sends(text) and text.encode() in refusals.record_in_redirect(self)
+        return self.has_succeeded and text.encode() in self.body
 
 
 def _replayed_header(header: tuple[str, str]) -> tuple[str, str] | None:

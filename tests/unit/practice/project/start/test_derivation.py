@@ -61,6 +61,18 @@ def test_a_read_by_key_comes_before_a_list() -> None:
     ]
 
 
+def test_the_redirect_of_a_shortener_is_its_read() -> None:
+    url = f"https://shop.test/{WORD}"
+    assert first(
+        seen("POST /links", {"url": url}, {"short_code": "aB-x"}),
+        seen(f"/{WORD}", None, "", 308, location=f"/{WORD}/"),
+        seen("/aB-x", None, "", 307, location=url),
+    ) == {
+        "write": 'POST /links {"url": "https://shop.test/{{id}}"}',
+        "read": "/{{response.short_code}}",
+    }
+
+
 def test_an_account_is_created_anew_and_its_token_captured() -> None:
     account = {"email": "ann@shop.test", "password": PASSWORD}
     generated = '{"email": "{{user}}@example.com", "password": "{{password}}"}'
