@@ -72,6 +72,7 @@ class Application:
     """The Compose service or the workload that runs `image`, and listens on `port`."""
     port: int
     health: str
+    """A path that answers with status 200, or "" if all need a login or a key."""
     entry: str
     """The service that visitors reach: `service`, or a proxy in front of it."""
     builds: Mapping[str, Build]
@@ -162,14 +163,19 @@ def _toml_hint(text: str, error: str) -> str:
     return "put each text in quotation marks"
 
 
+def missing_keys(table: Mapping[str, object]) -> list[str]:
+    """Return the required keys that a file lacks. A write also shows that the server works."""
+    required = ("image", "service", "port", *(() if "write" in table else ("health",)))
+    return [key for key in required if key not in table]
+
+
 def parse_application(table: dict[str, Any], directory: Path) -> Application:
     """Return the application that the keys of a file describe. Raises InvalidParameter."""
-    for key in ("image", "service", "port", "health"):
-        if key not in table:
-            raise _invalid(key, "is missing")
+    if missing := missing_keys(table):
+        raise _invalid(missing[0], "is missing")
     if type(table["port"]) is not int or not 0 < table["port"] < 65536:
         raise _invalid("port", "must be a number from 1 to 65535")
-    if not re.fullmatch(r"/[!-~]*", _text(table["health"], "health")):
+    if not re.fullmatch(r"/[!-~]*", _text(table.get("health", "/"), "health")):
         raise _invalid("health", "must be a path that begins with /")
     image = _image(table["image"], "image")
     places = _texts(table.get("store", []), "store")
@@ -186,7 +192,7 @@ def parse_application(table: dict[str, Any], directory: Path) -> Application:
         image=image,
         service=_service_name(table["service"], "service"),
         port=table["port"],
-        health=table["health"],
+        health=table.get("health", ""),
         entry=_service_name(table.get("entry", table["service"]), "entry"),
         builds=builds if image in builds else {image: Build(), **builds},
         stores=tuple(_service_name(place, "store") for place in places if place not in directories),

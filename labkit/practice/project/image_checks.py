@@ -80,7 +80,7 @@ def expect_page(trial: Trial) -> Verdict:
                 "If it cannot start without {store}, write the Compose file of milestone 4 first. "
                 "This check then starts it with that."
             )
-    expected = f"status 200 for GET {app.health}"
+    expected = trial.expected_answer()
     return expect(trial.is_answer(response), expected=expected, found=found, hint=hint)
 
 

@@ -78,5 +78,6 @@ def words(application: Application) -> dict[str, str]:
         "services": f"{', '.join(others)} and {last}" if others else last,
         "store": stores or "its store",
         "directory": application.data_directory or "its data directory",
-        "page": "the page" if application.health == "/" else application.health,
+        "health": application.health or "a new path such as /healthz",
+        "page": "the page" if application.health == "/" else application.health or "/",
     }

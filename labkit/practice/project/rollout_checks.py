@@ -9,9 +9,10 @@ from typing import Any
 
 from labkit.lessons.checks.checks import Verdict, eventually, expect
 from labkit.lessons.checks.state.commands import recording
+from labkit.load.application import FILE
 from labkit.practice.project.kubernetes import KubeTrial
 from labkit.practice.project.manifests import containers_in, name_of, values_of
-from labkit.practice.project.requirement import requirement
+from labkit.practice.project.requirement import NotApplicable, requirement
 from labkit.practice.project.runner import require
 from labkit.practice.project.traffic import (
     disturb,
@@ -26,6 +27,8 @@ _NOBODY = 65534
 
 @requirement("No request fails when a Pod of {service} is deleted")
 def survives_deletion(trial: KubeTrial) -> Verdict:
+    if not trial.app.health:
+        raise NotApplicable(f"it needs a path that answers without a login, as `health` in {FILE}")
     # Behind a proxy, `load` could not send the requests that reach a Pod after its deletion.
     service = trial.service_of(trial.app.service)
     request = ["--path", trial.app.health, "--port", str(trial.port_of(service)["port"])]
@@ -65,7 +68,7 @@ def holds_back_silent_release(trial: KubeTrial) -> Verdict:
         if trial.built_as(container["image"]) == trial.image
     ]
     patch = shlex.quote(json.dumps({"spec": {"template": {"spec": {"containers": containers}}}}))
-    hint = f"Give {trial.app.service} a readiness probe, such as one for {trial.app.health}."
+    hint = f"Give {trial.app.service} a readiness probe, such as one for {trial.words['health']}."
     change = f"patch {trial.reference(trial.app.service)} -p {patch}"
     return expect_held_back(trial, change, lambda pod: pod["status"]["phase"] == "Running", hint)
 

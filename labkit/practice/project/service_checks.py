@@ -78,8 +78,8 @@ def publishes(trial: ComposeTrial) -> Verdict:
 
 
 def expect_steady_answers(trial: Trial, hint: str) -> Verdict:
-    """Send many requests, unless the entry is a proxy that keeps the health path to itself."""
-    if trial.entry != trial.app.service and trial.request().exit_code:
+    """Send many requests, unless the entry has no page that needs no login."""
+    if trial.accepts_refusal and trial.request().exit_code:
         return expect(True, expected="an answer", found="an answer")
     arguments = ["--header", f"Host:{trial.host}", trial.url + trial.app.health]
     return trial.expect_available(shlex.join(arguments), hint)
@@ -303,7 +303,7 @@ def expect_healthy(trial: ComposeTrial) -> Verdict:
 
 @requirement("The health check of {service} passes, and fails unless it listens")
 def tests_service(trial: ComposeTrial) -> Verdict:
-    hint = f"Request {trial.app.health}, and exit with an error unless its status is 200."
+    hint = f"Request {trial.words['health']}, and exit with an error unless its status is 200."
     verdict = expect_healthy(trial)
     return verdict and replace(_expect_failure_while_idle(trial, trial.app.service), hint=hint)
 

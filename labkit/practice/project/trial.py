@@ -292,13 +292,23 @@ class Trial(Runner):
             return ExecResult(1, "", "")
         self.url = f"http://{address}"
         options = f"--header {shlex.quote(f'Host:{self.host}')} {options}"
-        return self.fetch(self.url + (path or self.app.health), options)
+        return self.fetch(self.url + (path or self.app.health or "/"), options)
+
+    @property
+    def accepts_refusal(self) -> bool:
+        """Whether the health path may get a 4xx: there is none, or a proxy keeps it to itself."""
+        return not self.app.health or self.entry != self.app.service
+
+    def expected_answer(self, path: str = "") -> str:
+        """Return what a request for the health path, or for another one, must get."""
+        path = path or self.app.health
+        return f"status 200 for GET {path}" if path else "a status below 500 for GET /"
 
     def is_answer(self, response: ExecResult) -> bool:
         """Return whether a response shows that the application serves."""
         status = re.search(r"server returned error: \S+ (\d)\d\d", response.stderr)
-        if self.entry != self.app.service:  # a proxy need not pass the health path on
-            return not response.exit_code or bool(status and status[1] == "4")
+        if self.accepts_refusal and status and status[1] == "4":
+            return True
         return not response.exit_code or bool(self.lacks_store and status and status[1] == "5")
 
     @property
@@ -332,7 +342,7 @@ class Trial(Runner):
         response = self.response(path)
         if not self.is_answer(response):
             problem = f"{response.stderr}{self.diagnosis()}"
-            raise Unmet(problem, f"status 200 for GET {path or self.app.health}")
+            raise Unmet(problem, self.expected_answer(path))
         return response.stdout
 
     def expect_available(self, arguments: str, hint: str) -> Verdict:

@@ -35,6 +35,13 @@ def test_the_requests_are_those_of_a_load(tmp_path, encoding):
     assert options.read.headers == (("Authorization", "Bearer secret"),)
 
 
+def test_only_an_application_with_a_write_needs_no_health_path(tmp_path):
+    text = SHORTEST.partition("health")[0]
+    assert read(tmp_path, text + REQUESTS).health == ""
+    with pytest.raises(InvalidParameter, match="`health` is missing"):
+        read(tmp_path, text)
+
+
 def test_a_body_that_is_not_json_is_a_form(tmp_path):
     application = read(tmp_path, f'{SHORTEST}write = "POST / {{{{id}}}}=1"\nread = "GET /"')
     assert "form" in application.scenario.write.request.header("content-type")

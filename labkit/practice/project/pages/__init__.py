@@ -81,7 +81,7 @@ def _names(application: Application) -> dict[str, object]:
         "service": application.service,
         "entry": application.entry,
         "port": application.port,
-        "health": application.health,
+        "health": application.health or "/healthz",
         "store": _Markdown(stores),
         "data_directory": application.data_directory,
         "dockerfile": application.builds[application.image].dockerfile,

@@ -12,7 +12,7 @@ from textwrap import indent
 from labkit.base.errors import LabkitError
 from labkit.base.files.text_files import SETTINGS_BYTES_MAX, read_text
 from labkit.commands.grammar.tree import Call
-from labkit.load.application import FILE, parse_application, read_application
+from labkit.load.application import FILE, missing_keys, parse_application, read_application
 from labkit.practice.project.start.description import STAND_INS, Description, save, unedited_text
 from labkit.practice.project.start.layout import read_model
 from labkit.practice.project.start.questions import User
@@ -47,7 +47,7 @@ def _verify(user: User, directory: Path) -> None:
     with suppress(LabkitError, OSError, ValueError, RecursionError):  # the next read explains it
         text = read_text(directory / FILE, FILE, SETTINGS_BYTES_MAX)
         table = tomllib.loads(text) if text.startswith("# Unfinished") else {}
-    missing = ", ".join(f"`{key}`" for key in STAND_INS if key not in table)
+    missing = ", ".join(f"`{key}`" for key in missing_keys(table))
     if table and missing:
         parse_application(STAND_INS | table, directory)
         user.say(f"{FILE} still lacks {missing}. Fill that in, or delete the file and start again.")
@@ -65,7 +65,7 @@ def _report(user: User, directory: Path, description: Description) -> None:
     )
     if description.gaps:
         user.say("", "Not known:", *(f"- `{key}`: {reason}" for key, reason in description.gaps))
-    if STAND_INS.keys() <= description.facts.keys():
+    if not missing_keys(description.facts):
         user.say("", f"Next: {user.program} project check")
     else:
         user.say("", f"Next: run `{user.program} project start` again, or complete the file.")

@@ -5,8 +5,9 @@ from unittest.mock import Mock
 
 import pytest
 
+from labkit.lessons.checks.state.engine_view import ExecResult
 from labkit.lessons.checks.state.errors import CannotJudge
-from labkit.load.application import read_application
+from labkit.load.application import parse_application, read_application
 from labkit.practice.project import service_checks
 from labkit.practice.project.assessment.examination import examine
 from labkit.practice.project.assessment.plan import Step, plan_of, steps_of
@@ -64,6 +65,16 @@ def test_no_later_test_is_blamed_for_an_application_that_stays_down(outcomes):
     results = outcomes(all_run=Unmet("password=hunter22"), answers=False)
     assert results["all_run"].observations[0].observed == "password=***"
     assert "has not recovered" in results["rolls_out"].reason
+
+
+@pytest.mark.parametrize(
+    ("health", "status", "answers"), [("", 401, True), ("", 503, False), ("/up", 401, False)]
+)
+def test_a_refusal_is_an_answer_only_without_a_health_path(tmp_path, health, status, answers):
+    table = {"image": "shop", "service": "api", "port": 80, "health": "/"}
+    trial = ComposeTrial(tmp_path, replace(parse_application(table, tmp_path), health=health))
+    response = ExecResult(1, "", f"wget: server returned error: HTTP/1.1 {status} No")
+    assert trial.is_answer(response) == answers
 
 
 def test_the_plan_has_every_goal_of_the_milestones(tmp_path, monkeypatch):
