@@ -272,19 +272,20 @@ export class Actions {
     this.workspace.leaveSidebar();
     const factory = path.endsWith(".md") ? "Markdown Preview" : undefined;
     const panel = await this.app.commands.execute("docmanager:open", { path, factory });
-    const arrival = this.#arrive(panel, path, part && (() => landOnPart(panel, lesson.parts, part, resumes)));
+    const arrival = this.#arrive(panel, path, part, resumes);
     keyboardOf(panel)?.waitForArrival(arrival);
     await arrival;
     return panel;
   }
 
-  async #arrive(panel, path, land) {
+  async #arrive(panel, path, part, resumes) {
     await Promise.all([panel.context.ready, this.course.enter(path)]);
-    if (!this.course.lessonAt(path)) return;
+    const lesson = this.course.lessonAt(path); // with all its parts: the panel's rows have only those of the route
+    if (!lesson) return;
     this.workspace.placeNewTabs();
     this.course.select(path);
     if (panel.sessionContext) this.adopt(panel);
-    await Promise.all([land?.(), this.workspace.follow()]);
+    await Promise.all([part && landOnPart(panel, lesson.parts, part, resumes), this.workspace.follow()]);
   }
 
   // Opens a page of the project: by default that of the next milestone.

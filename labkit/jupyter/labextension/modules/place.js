@@ -283,8 +283,8 @@ export async function landOn(panel, index, align = "start", cursor = index) {
 // Goes to a part's heading. With `resumes`, a learner who has left off within that part stays there.
 export function landOnPart(panel, parts, part, resumes) {
   const { activeCellIndex } = panel.content;
-  const heading = part === parts[0] ? 0 : indexOfHeading(panel, part);
-  const isWithin = activeCellIndex >= heading && partAt(panel, parts, activeCellIndex) === part;
+  const heading = part.cell === parts[0].cell ? 0 : indexOfHeading(panel, part);
+  const isWithin = activeCellIndex >= heading && partAt(panel, parts, activeCellIndex).cell === part.cell;
   return landOn(panel, resumes && isWithin ? activeCellIndex : heading);
 }
 
