@@ -76,6 +76,11 @@ def test_a_part_opens_with_its_heading_and_a_views_step_is_folded(browser, works
         cell.get_by_role("link", name="Continue with part 2").click()
         learner.wait_for_notebook("notebooks/12-swarm.ipynb")
         expect(page.get_by_role("heading", name="2. Self-healing")).to_be_in_viewport()
+        learner.click("Parts of 11")
+        learner.click(
+            "Failures in a running swarm"
+        )  # the route's first part, but not the chapter's
+        expect(page.get_by_role("heading", name="4. Failures")).to_be_in_viewport(timeout=30_000)
 
 
 def test_the_end_has_the_learners_results_and_one_way_on(browser, workshop, monkeypatch):
