@@ -13,6 +13,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.client.lab_selection import existing_labs
 from labkit.client.ownership.files import workdir_name
+from labkit.jupyter.server.exam_files import open_task_directory
 from labkit.jupyter.server.lesson_terminals import terminal_name
 from labkit.jupyter.server.project_state import checked_ms, is_project_page, project_terminal
 from labkit.lessons.progress.projects import current_project
@@ -20,6 +21,8 @@ from labkit.lessons.progress.store import load_state
 from labkit.lessons.tutor.journal import ChapterJournal, journal_path
 from labkit.practice.drills import session
 from labkit.practice.drills.current import drill_notebooks
+from labkit.practice.project.results import project_key
+from labkit.records.course.course_panel import EXAM_NOTEBOOK
 from labkit.records.labs.incident_records import built_incidents
 
 _MAX_FILES = 30
@@ -48,7 +51,9 @@ def describe_workspace(server: LabPaths, folder: Path, lesson: Path, lab_name: s
     elif lesson.parent != folder:
         directory = lesson.parent
     paths = lab.paths if lab else server.own
-    files = {}
+    files, task = {}, None
+    if lesson == folder / EXAM_NOTEBOOK and (given := open_task_directory(server)):
+        files, task = _files(given), {"key": project_key(given), "folder": str(given)}
     if directory and directory.is_dir() and directory.is_relative_to(folder):
         files = _files(directory)
     else:
@@ -56,6 +61,7 @@ def describe_workspace(server: LabPaths, folder: Path, lesson: Path, lab_name: s
     return {
         "directory": "".join(f"{name}/" for name in directory.relative_to(folder).parts),
         "files": files,
+        "task": task,
         "terminal": terminal,
         "has_begun": has_begun,
         "incidents": [incident.name for incident in built_incidents(paths)],

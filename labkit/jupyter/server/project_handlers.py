@@ -1,10 +1,10 @@
 """The project's routes: its files as a drive of JupyterLab, its pages, and its last results.
 
-A project may lie outside the server's root, so its files have a route of their own. That gives a
-request no reach that it lacked:
+A project may lie outside the server's root, so its files have a route of their own, which also
+serves the practice exam's given files. That gives a request no reach that it lacked:
 
 - It needs the permission to run code, with which it could read these files anyway.
-- It names no folder, only the key of one that `labkit project` has recorded.
+- It names no folder, only the key of one that `labkit project` or the exam has recorded.
 - It stays within that folder, also through a symbolic link, and out of `.git`.
 - A file leaves only as text inside JSON, so a browser never runs one as a page of this server.
 """
@@ -28,6 +28,7 @@ from tornado import web
 
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
 from labkit.base.files.stored_file import replace_file
+from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.jupyter.server.course_handlers import CourseHandler, find_course
 from labkit.jupyter.server.request import ROUTE
@@ -82,6 +83,7 @@ class _FileHandler(CourseHandler):
 
 def project_file(root: Path, path: str) -> tuple[Path, str]:
     """Return the project and its file that a path of the drive names. Raises LabkitError."""
+    from labkit.jupyter.server.exam_files import task_directories
     from labkit.lessons.progress.projects import known_projects, poll_directory
     from labkit.practice.project.results import project_key
 
@@ -92,9 +94,11 @@ def project_file(root: Path, path: str) -> tuple[Path, str]:
         raise NotFound("the path names no project of a course")
     key, *parts = (root / path).relative_to(course).parts
     with answers_of_copy(course):
-        by_key = {project_key(folder): folder for folder in (poll_directory(), *known_projects())}
+        tasks = task_directories(LabPaths.from_environment()).values()  # noqa: TID251 - an entrance
+        folders = (poll_directory(), *known_projects(), *(task.resolve() for task in tasks))
+        by_key = {project_key(folder): folder for folder in folders}
     if key not in by_key:
-        raise NotFound("the path names no project of this course")
+        raise NotFound("the path names no project or exam task of this course")
     directory, name = by_key[key], "/".join(parts)
     if not directory.is_dir():
         raise NotFound(f"your project is no longer in {directory}")

@@ -29,7 +29,7 @@ import {
   stageOf,
 } from "./place.js";
 import { ProjectPages } from "./project.js";
-import { projectFolder } from "./project_drive.js";
+import { driveFolder, projectFolder } from "./project_drive.js";
 import { ResultPane } from "./result.js";
 import { ResultInSight } from "./result_in_sight.js";
 import { LOAD, panelRequest, SpareKernels } from "./spare_kernel.js";
@@ -699,17 +699,23 @@ export class Actions {
   async editor(file) {
     const panel = await this.#notebook();
     const written = file === undefined ? fileInSight(panel) : null;
-    const { directory, files } = await this.#begunLab(panel);
+    const { directory, files, task } = await this.#begunLab(panel);
     const project = this.projectPages.isOpen ? this.course.outline.project : null;
     if (project?.is_gone) throw new Error(`Your project is no longer in ${project.folder}.`);
-    const folder = project ? projectFolder(this.course.outline) : this.course.outline.root + directory;
+    const { root } = this.course.outline;
+    const folder = project ? projectFolder(this.course.outline) : root + directory;
     let name = file ?? written?.name;
     if (!name) {
-      const label = `The name of a new or an existing file in ${project?.folder ?? (directory || "the course")}`;
+      const label = task
+        ? "One of this task's files, or the name of a new or an existing file in the course"
+        : `The name of a new or an existing file in ${project?.folder ?? (directory || "the course")}`;
       const options = { title: "Open a file", label, items: ["", ...Object.keys(files)], editable: true };
       name = (await this.jupyter.InputDialog.getItem({ ...options, okLabel: "Open" })).value?.trim();
     }
     if (!name) return;
+    // A task prints its files' whole paths. Any other file belongs where the terminal is.
+    const given = task && Object.keys(files).find((other) => [other, `${task.folder}/${other}`].includes(name));
+    if (given) return void (await this.workspace.existingEditor(driveFolder(root, task.key) + given));
     if ((project ? /^\/|(^|\/)\.\.(\/|$)/ : /^\/|(^|\/)\.[^/]/).test(name))
       throw new Error(`JupyterLab cannot open ${name}: it is hidden, or outside the lesson. Use the terminal for it.`);
     await this.workspace.editor(folder + name.replace(/^\.\//, ""), written?.content);

@@ -9,7 +9,10 @@ export const isProjectFile = (path) => path.startsWith(`${DRIVE}:`);
 
 // Returns the path of the current project's folder, with a slash at its end.
 /** @param {Outline} outline */
-export const projectFolder = ({ root, project }) => `${DRIVE}:${root}${project?.key}/`;
+export const projectFolder = ({ root, project }) => driveFolder(root, project?.key);
+
+// The drive also has the given files of the exam's tasks.
+export const driveFolder = (root, key) => `${DRIVE}:${root}${key}/`;
 
 export function addProjectDrive(contents, { Drive }) {
   // Checkpoints would litter the learner's repository, which has Git for that.
@@ -27,11 +30,11 @@ export function addProjectDrive(contents, { Drive }) {
     }
 
     async getDownloadUrl() {
-      throw new Error("A file of your project cannot be downloaded here.");
+      throw new Error("This file cannot be downloaded here.");
     }
 
     async rename() {
-      throw new Error("To rename a file of your project, use the terminal.");
+      throw new Error("To rename this file, use the terminal.");
     }
   }
   contents.addDrive(new ProjectDrive());

@@ -116,6 +116,7 @@ export interface Lab {
   incidents?: string[]; // the names of those that have been started
   checked_ms?: number; // when the page's milestone was last checked
   files?: Record<string, number>; // from lesson_files.py
+  task?: { key: string; folder: string } | null; // where `files` are, if an exam's task gives them
   groups: { title: string; command: string; rows: Workload[]; note: string }[];
 }
 

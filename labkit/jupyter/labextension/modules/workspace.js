@@ -293,9 +293,13 @@ export class Workspace {
 
   async saveFiles() {
     const { outline } = this.course;
-    const isOfCourse = (path) => path.startsWith(isProjectFile(path) ? projectFolder(outline) : outline.root);
-    for (const { context } of this.#widgets.filter(isEditor))
-      if (context.model.dirty && isOfCourse(context.path)) await context.save();
+    for (const widget of this.#widgets.filter(isEditor)) {
+      const { path, model } = widget.context;
+      const isOfCourse = isProjectFile(path)
+        ? path.startsWith(projectFolder(outline)) || this.#members.has(widget)
+        : path.startsWith(outline.root);
+      if (model.dirty && isOfCourse) await widget.context.save();
+    }
   }
 
   // Shows what a cell or the terminal has done to an open file. Otherwise, the next save would ask to overwrite it.

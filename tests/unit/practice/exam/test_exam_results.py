@@ -7,16 +7,22 @@ from types import SimpleNamespace
 import pytest
 
 from labkit import cli
-from labkit.base.errors import Unavailable
+from labkit.base.errors import NotFound, Unavailable
+from labkit.base.lab.paths import LabPaths
 from labkit.checks import CannotJudge, Check, evaluate_all
 from labkit.jupyter.server.exam_outline import exam_outline
+from labkit.jupyter.server.lesson_files import describe_workspace
+from labkit.jupyter.server.project_handlers import project_file
 from labkit.lessons.progress.review import cards
 from labkit.practice.drills import session
 from labkit.practice.drills.assignment import judge_assignment
 from labkit.practice.drills.catalog.kube_requirements import INGRESS
 from labkit.practice.drills.drill import Drill
 from labkit.practice.exam import cli as exam
+from labkit.practice.project.results import project_key
+from labkit.records.course.course_copy import MARK
 from labkit.records.course.course_directory import course_files
+from labkit.records.course.course_panel import EXAM_NOTEBOOK
 
 pytestmark = pytest.mark.long
 
@@ -130,3 +136,26 @@ def test_an_ingress_controller_without_its_image_is_not_the_learners_fault():
     world = SimpleNamespace(objects=lambda *_: [{"status": {"containerStatuses": [status]}}])
     checklist = Drill(1, ("kube-add-ingress",)).evaluate(world, [INGRESS])
     assert "cannot pull nginx" in checklist.first_not_judged.problem
+
+
+def test_the_editor_reaches_the_given_files_of_the_open_task(lab, tmp_path, monkeypatch):
+    course, paths = tmp_path / "course", LabPaths.from_environment()
+    course.mkdir()
+    (course / MARK).write_text("{}")
+    monkeypatch.chdir(course)
+    tasks = exam.choose_tasks(5)
+    number, task = next((n, t) for n, t in enumerate(tasks, 1) if "report.yaml" in t.scene.files)
+    directory = paths.home / "drills" / task.values["directory"]
+    directory.mkdir(parents=True)
+    (directory / "report.yaml").touch()
+    assert lab.run(f"exam task {number}")[0] == 0
+    workspace = describe_workspace(paths, course, course / EXAM_NOTEBOOK, "own")
+    assert list(workspace["files"]) == ["report.yaml"]
+    folder = f"course/{workspace['task']['key']}"
+
+    assert lab.run(f"exam task {number % len(tasks) + 1}")[0] == 0
+    assert describe_workspace(paths, course, course / EXAM_NOTEBOOK, "own")["files"] == {}
+    # Its editor may still be open.
+    assert project_file(tmp_path, f"{folder}/report.yaml") == (directory, "report.yaml")
+    with pytest.raises(NotFound):
+        project_file(tmp_path, f"course/{project_key(directory.parent)}/report.yaml")
