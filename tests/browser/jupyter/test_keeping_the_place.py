@@ -1,5 +1,7 @@
 """What a lesson's screen says after an invited experiment, a stop of the lab, or an edit."""
 
+import json
+
 import pytest
 from playwright.sync_api import expect
 
@@ -11,6 +13,14 @@ from tests.support.browser.panel import Learner
 from tests.support.browser.views import wait_for_action
 
 pytestmark = pytest.mark.slow
+
+# Returns the number of lines that each word of an output is on.
+LINES_OF_WORDS = """({firstChild: text}) => [...text.data.matchAll(/\\S+/g)].map((word) => {
+  const range = new Range();
+  range.setStart(text, word.index);
+  range.setEnd(text, word.index + word[0].length);
+  return range.getClientRects().length;
+})"""
 
 
 @pytest.fixture(scope="module")
@@ -24,6 +34,15 @@ def go_to(learner, path, lesson, step):
     learner.wait_for_notebook(path)
     learner.run({"id": lesson.parts[step.part - 1].id})
     learner.execute(f"%lab again --up-to {step.id}")
+
+
+def most_elements_restyled(learner, change):
+    """Return the size of the largest style calculation while the page runs `change`."""
+    browser = learner.page.context.browser
+    browser.start_tracing(page=learner.page, categories=["devtools.timeline"])
+    change()
+    events = json.loads(browser.stop_tracing())["traceEvents"]
+    return max(event.get("args", {}).get("elementCount", 0) for event in events)
 
 
 def test_the_overlay_view_beside_the_panel(course, browser):
@@ -49,6 +68,21 @@ def test_the_overlay_view_beside_the_panel(course, browser):
         learner.execute("%lab down")
         view.get_by_text("the lab has stopped").wait_for()
         learner.picture("overlay-stopped")
+        # A view's animation does this in each frame. `:has()` on an ancestor makes it costly.
+        redraw = "view => { view.append(document.createElement('i')); return view.offsetHeight; }"
+        assert 0 < most_elements_restyled(learner, lambda: view.evaluate(redraw)) < 200
+
+
+def test_a_long_line_of_output_wraps_between_its_words(course, browser):
+    with Learner(browser, course, "playground.ipynb") as learner:
+        learner.page.set_viewport_size({"width": 1366, "height": 700})
+        learner.wait_for_notebook("playground.ipynb")
+        learner.page.locator(".lkp-lesson").wait_for()
+        learner.run("%load_ext", "print(*range(1234567, 1234627))")
+        output = learner.page.locator(".jp-OutputArea-output pre", has_text="1234567")
+        assert output.evaluate(LINES_OF_WORDS) == [1] * 60
+        assert output.evaluate("({parentNode: box}) => box.scrollWidth <= box.clientWidth")
+        learner.picture("long-line")
 
 
 @pytest.mark.parametrize("runs_own_cell", [True, False])
