@@ -30,7 +30,7 @@ from labkit.load.results import (
     RequestLoss,
 )
 from labkit.load.sender import BUCKET_S, LateRequests, SendJob
-from labkit.load.settling import Unsettled, broken_version
+from labkit.load.settling import Unsettled, broken_version, failing_requests
 from labkit.load.steps import HANG, HANG_TIMEOUT_S, RELEASE_STEPS, REPLACE
 from labkit.load.subject import LabNodes, LoadSubject
 from labkit.load.tally import Tally
@@ -53,8 +53,6 @@ one second, after the change has reached it.
 """
 _QUIET_S_MIN, _QUIET_S_MAX, _QUIET_REQUESTS = 1.0, 3.0, 15
 """A workload has settled once it has answered for this long, and if possible this often."""
-_BROKEN_S = 4.0
-"""A version that fails for this long is broken. The next step of its release may repair that."""
 
 
 class Load:
@@ -279,9 +277,8 @@ class Load:
         quiet_from = self._tally.complete_until - quiet_s
         is_failing = record.losses and record.losses[-1].sent_at > quiet_from
         if is_failing and not record.is_switched_off:
-            is_release = disturbance and disturbance.name in RELEASE_STEPS
-            reason = f"requests still fail ({record.losses[-1].reason})"
-            return Unsettled(reason, _BROKEN_S if is_release else None)
+            is_release = disturbance is not None and disturbance.name in RELEASE_STEPS
+            return failing_requests(record.losses[-1], is_release=is_release)
         if self._changed_at() > quiet_from:
             return Unsettled("requests are still in flight")
         return None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from labkit.load.record import LoadRecord
+from labkit.load.record import LoadRecord, Loss
 
 _DETECTION_S = 90.0
 """Kubernetes notices a failed node after 40 to 50 seconds, and Swarm after 15 to 30."""
@@ -12,6 +12,11 @@ _REMOVAL_S = 15.0
 _STUCK_S = 10.0
 _PAUSED_S = 1.0
 _CRASHES_MAX = 3
+_BROKEN_S = 4.0
+"""A version that answers with errors for this long is broken. The next step may repair that."""
+_STARTING_S = 30.0
+"""How long a version may not answer at all. Without a probe, it is ready before it listens."""
+_PROXY_STATUSES = (502, 504)
 
 
 class Unsettled(NamedTuple):
@@ -34,6 +39,13 @@ def broken_version(record: LoadRecord, since: float) -> Unsettled | None:
         if replica.crashes >= _CRASHES_MAX:
             return Unsettled(f"{name} keeps exiting with code {replica.exit_code}", _PAUSED_S)
     return None
+
+
+def failing_requests(latest: Loss, *, is_release: bool) -> Unsettled:
+    """Return how long to wait for requests that fail although every replica is ready."""
+    has_answered = latest.stage == "status" and latest.status not in _PROXY_STATUSES
+    timeout_s = _BROKEN_S if has_answered else _STARTING_S
+    return Unsettled(f"requests still fail ({latest.reason})", timeout_s if is_release else None)
 
 
 def unsettled_replicas(record: LoadRecord, desired: int, phase: str) -> Unsettled | None:

@@ -6,7 +6,7 @@ import pytest
 
 from labkit.load.activities import note_jobs, rollouts_of
 from labkit.load.record import LoadRecord, Loss, Replica, Step
-from labkit.load.settling import broken_version
+from labkit.load.settling import broken_version, failing_requests
 from labkit.load.verdict import LoadDisturbance, judge
 from labkit.load.writes import ReadBack, Write, WriteRecord, outcomes, skippable
 from tests.unit.load.records import CRASHED, NEW, A, B, record_of, refused, stopping
@@ -109,6 +109,12 @@ def test_a_worker_fails_the_test_if_its_probe_kills_it_but_not_if_it_starts_agai
 )
 def test_a_client_that_never_recovers_either_fails_or_waits(losses, cause):
     assert list(outage(losses, until=110)[1]) == [cause]
+
+
+def test_a_version_that_does_not_listen_yet_gets_longer_than_one_that_answers_with_errors():
+    losses = [refused(1), *waits(1, 2), *errors(1, 2, status=502), *errors(1, 2, status=500)]
+    *starting, broken = (failing_requests(loss, is_release=True).timeout_s for loss in losses)
+    assert broken < 10 < min(starting)
 
 
 def test_a_frozen_dependency_shows_a_missing_timeout_even_if_the_probes_then_starve():
