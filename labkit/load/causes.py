@@ -449,6 +449,10 @@ class _Attribution:
         for ending in endings_of(record):
             if outage.start <= ending.at <= outage.end and (path := lost_file(record, ending)):
                 return Cause(Kind.EMPTY_STORE, detail=path, dependency=record.name)
+        if (own := self._outage_at(loss)) and own.end == math.inf:
+            for history in self._histories.values():
+                if any(crash.at >= outage.start - SLACK_S for crash in history.crashes):
+                    return Cause(Kind.EXIT, history.last.name, dependency=record.name)
         if self._do_requests_wait_after(outage.end):
             return Cause(Kind.NO_TIMEOUT, dependency=record.name)
         seconds = f"{self._record.sent_until - outage.end:.0f}"

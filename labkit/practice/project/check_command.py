@@ -90,7 +90,7 @@ def _summary(assessment: Assessment) -> str:
         lines += ["", f"{number}. It {result.harm}. {result.area}, not met: {result.title}"]
         for item in result.observations[:1]:
             lines += [f"      expected: {item.expected}"] if item.expected != result.title else []
-            lines += [f"      observed: {line}" for line in item.observed.splitlines()[:1]]
+            lines += [f"      observed: {line}" for line in item.observed.splitlines()[:3]]
         lines += [f"      remedy: {hint}" for hint in result.hints[:1]]
         lines += [f"      where: {place}" for place in result.places]
     for reason in by_reason(assessment.with_outcome("undecided")):

@@ -111,6 +111,16 @@ def test_a_client_that_never_recovers_either_fails_or_waits(losses, cause):
     assert list(outage(losses, until=110)[1]) == [cause]
 
 
+def test_a_container_that_died_with_its_store_is_not_told_to_reconnect():
+    db = other("compose/db", {1: [DB], 10.1: [], 12: [DB._replace(crashes=1)]})
+    record = other("compose/web", {1: [A], 10.2: [CRASHED]})
+    record.orchestrator, record.others = "compose", {db.name: db}
+    record.losses, record.sent_until = list(map(refused, range(11, 70))), 70
+    result = judge(record, LoadDisturbance(name="crash", action="", started_at=10, ended_at=70))
+    avoidable = [item for item in result["causes"] if not item["unavoidable"]]
+    assert [(item["cause"], item["dependency"]) for item in avoidable] == [("exit", db.name)]
+
+
 def test_a_version_that_does_not_listen_yet_gets_longer_than_one_that_answers_with_errors():
     losses = [refused(1), *waits(1, 2), *errors(1, 2, status=502), *errors(1, 2, status=500)]
     *starting, broken = (failing_requests(loss, is_release=True).timeout_s for loss in losses)
