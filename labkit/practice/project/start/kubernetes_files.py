@@ -21,6 +21,9 @@ from labkit.practice.project.start.description import STAND_INS, Description
 from labkit.practice.project.start.model import Model, Service, role_of
 from labkit.practice.project.start.questions import User
 
+_TOOLS = re.compile(r"(k3d\.io|kind\.x-k8s\.io|eksctl\.io|kubeadm\.k8s\.io|skaffold)/")
+"""The API groups of files that configure a tool, and that no cluster takes."""
+
 
 def read_kubernetes(
     directory: Path, paths: Sequence[Path], user: User, description: Description
@@ -85,14 +88,27 @@ def _deployments(directory: Path, paths: Sequence[Path]) -> list[list[str]]:
         if len(names) > len(set(names)):
             candidates += [places for places, workloads in parts if workloads]
         elif names:
-            candidates.append([place for places, _ in parts for place in places])
+            # A directory without workloads is an alternative if it defines an object again.
+            main = {_key(obj) for _, items in group if of_kind(items, *WORKLOADS) for obj in items}
+            main = {key for key in main if key[0] != "Namespace"}  # any part may repeat that
+            wanted = (
+                places
+                for places, items in group
+                if of_kind(items, *WORKLOADS) or main.isdisjoint(map(_key, items))
+            )
+            candidates.append([place for places in wanted for place in places])
     return candidates
+
+
+def _key(obj: JsonDict) -> tuple[str, str, str]:
+    return obj["kind"], name_of(obj), str(obj["metadata"].get("namespace"))
 
 
 def _objects(directory: Path, path: Path) -> list[JsonDict]:
     with suppress(LabkitError, OSError):
         if "apiVersion" in read_text(directory / path):
-            return manifests.read(directory / path, str(path))
+            objects = manifests.read(directory / path, str(path))
+            return [obj for obj in objects if not _TOOLS.match(str(obj.get("apiVersion")))]
     return []
 
 

@@ -132,7 +132,7 @@ def running_copy(
     expected = {
         service.name: bool(service.ports or service.role)
         for service in model.services.values()
-        if service.build or service.role in ("store", "proxy")
+        if service.build or (service.role != "tool" and (service.role or service.ports))
     }
     text = Description(facts).text
     with open_copy(learner, directory, {"busybox", *images}, notify, description=text) as lab:

@@ -160,6 +160,18 @@ def test_the_manifests_name_the_image_and_rivals_and_secrets_are_asked_for(shop:
     assert (facts["manifests"], facts["secrets"]) == ("ops/prod", {"db": ".env"})
 
 
+def test_a_tools_settings_and_a_second_definition_are_not_deployed(shop: Path) -> None:
+    service = "apiVersion: v1\nkind: Service\nmetadata: {name: api}"
+    files = {
+        "app/a.yaml": f"{workload('api', 'shop')}\n---\n{service}",
+        "app/cluster.yaml": "apiVersion: k3d.io/v1alpha5\nkind: Simple\nmetadata: {name: a}",
+        "config/a.yaml": service.replace("Service", "ConfigMap"),
+        "node-port/a.yaml": service,
+    }
+    write(shop, {"Dockerfile": "FROM node", **{f"ops/{name}": files[name] for name in files}})
+    assert read(shop).facts["manifests"] == ["ops/app/a.yaml", "ops/config"]
+
+
 def test_a_missing_file_of_variables_is_copied_only_on_request(shop: Path) -> None:
     compose = "services: {api: {build: ., env_file: .env}}"
     write(shop, {"compose.yaml": compose, "Dockerfile": "FROM node", ".env.example": "A=b"})
