@@ -115,7 +115,9 @@ def test_a_container_that_died_with_its_store_is_not_told_to_reconnect():
     db = other("compose/db", {1: [DB], 10.1: [], 12: [DB._replace(crashes=1)]})
     record = other("compose/web", {1: [A], 10.2: [CRASHED]})
     record.orchestrator, record.others = "compose", {db.name: db}
-    record.losses, record.sent_until = list(map(refused, range(11, 70))), 70
+    # In Compose, the record does not say where a request went.
+    record.losses = [refused(at)._replace(address="") for at in range(11, 70)]
+    record.sent_until = 70
     result = judge(record, LoadDisturbance(name="crash", action="", started_at=10, ended_at=70))
     avoidable = [item for item in result["causes"] if not item["unavoidable"]]
     assert [(item["cause"], item["dependency"]) for item in avoidable] == [("exit", db.name)]
