@@ -114,7 +114,8 @@ def test_a_client_that_never_recovers_either_fails_or_waits(losses, cause):
 def test_a_container_that_died_with_its_store_is_not_told_to_reconnect():
     db = other("compose/db", {1: [DB], 10.1: [], 12: [DB._replace(crashes=1)]})
     record = other("compose/web", {1: [A], 10.2: [CRASHED]})
-    record.orchestrator, record.others = "compose", {db.name: db}
+    record.orchestrator = db.orchestrator = "compose"
+    record.others = {db.name: db}
     # In Compose, the record does not say where a request went.
     record.losses = [refused(at)._replace(address="") for at in range(11, 70)]
     record.sent_until = 70
