@@ -149,7 +149,9 @@ class KubeTrial(Trial):
         candidates = of_kind(self.objects, *kinds)
         matches = self._matches(name, candidates)
         found = f"there are {len(matches)}"
-        if not matches and candidates:
+        if matches:
+            found += f": {', '.join(map(name_of, matches))}"
+        elif candidates:
             found = f"there are only {', '.join(map(name_of, candidates))}"
         expected = f"one {' or '.join(kinds[:2])} named {name}, as {FILE} says"
         require(len(matches) == 1, found, expected)
@@ -160,7 +162,7 @@ class KubeTrial(Trial):
         matches = manifests.called(candidates, name)
         if name != self.app.service:
             if not matches and (image := self._compose_image(name)):
-                return [obj for obj in candidates if image in map(repository_of, images_of(obj))]
+                return [obj for obj in candidates if image in _repositories_of(obj)]
             return matches
         # A chart names it after the release.
         matches = matches or manifests.called(candidates, self.release)
@@ -537,6 +539,12 @@ class ShippedTrial(KubeTrial):
     @property
     def uses_chart(self) -> bool:
         return self.has_chart
+
+
+def _repositories_of(workload: JsonDict) -> set[str]:
+    """Return what a workload runs. An init container may have a store's image to wait for it."""
+    containers = manifests.containers_in(workload, ["containers"])
+    return {repository_of(str(container.get("image"))) for container in containers}
 
 
 def _workload_of(pod: JsonDict) -> str:

@@ -26,6 +26,7 @@ def trial_of(tmp_path, monkeypatch):
         objects = [{"kind": "Service", "metadata": {"name": "door"}, "spec": selector}]
         for name, image in images.items():
             pod = {"metadata": {"labels": {"is": name}}, "spec": {"containers": [{"image": image}]}}
+            pod["spec"]["initContainers"] = [{"image": "postgres", "args": ["pg_isready"]}]
             metadata = {"name": name}
             objects.append({"kind": "Deployment", "metadata": metadata, "spec": {"template": pod}})
         (tmp_path / "k8s").mkdir()
