@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, cast
+from typing import Any, NamedTuple, cast
 
 from labkit.base.errors import InvalidParameter
 from labkit.load.request import ID, Request, placeholders
@@ -20,7 +20,8 @@ from labkit.practice.project.start.fields import Field, rewrite
 from labkit.practice.project.start.recording import Recorded
 from labkit.practice.project.start.sources import Source, source_of, source_of_path
 
-_WRITES_MAX, _READS_MAX = 2, 3
+_WRITES_MAX, _READS_MAX, _PAGES_MAX = 2, 3, 5
+_FILE_PATH = re.compile(r"(?i)\.(css|m?js|map|ico|png|jpe?g|gif|svg|webp|woff2?|ttf)(\?|$)")
 _QUERY_PATH = re.compile(r"(?i)graphql|search|query|list|find|get")
 _DEFAULT_TYPE = re.compile(r"(?i)application/(json|x-www-form-urlencoded)(; ?charset=utf-8)?")
 _UNIQUE_NAME = re.compile(r"(?i)user.?name|slug|sku|idempotency-key")
@@ -38,6 +39,16 @@ class Proposal:
     """A number that proposals share if they differ only in their read."""
 
 
+class _Variant(NamedTuple):
+    """One reading of a recording."""
+
+    write: Recorded
+    is_flipped: bool = False
+    has_origin: bool = False
+    keeps_pages: bool = False
+    """Whether the setup has the earlier GETs too. One such as /init may create the tables."""
+
+
 def derive(recording: Sequence[Recorded], word: str, dotenv: Mapping[str, str]) -> list[Proposal]:
     """Return proposals, the likeliest first. Raises InvalidParameter if there is none.
 
@@ -45,18 +56,21 @@ def derive(recording: Sequence[Recorded], word: str, dotenv: Mapping[str, str]) 
     """
     credentials = Credentials(recording, word, dotenv)
     writes = _writes(recording, word, credentials)
-    variants = [(write, False, False) for write in writes]
+    variants = [_Variant(write) for write in writes]
     if credentials.has_passwords:
-        variants.insert(1, (writes[0], True, False))
+        variants.insert(1, _Variant(writes[0], is_flipped=True))
     if writes[0].has_origin:
-        variants.append((writes[0], False, True))
+        variants.append(_Variant(writes[0], has_origin=True))
+    variants.append(_Variant(writes[0], keeps_pages=True))
     proposals: list[Proposal] = []
     problem = None
-    for number, (write, is_flipped, has_origin) in enumerate(variants):
+    for number, (write, is_flipped, has_origin, keeps_pages) in enumerate(variants):
         tables = []
         for read in _reads(recording, write, word):
             credentials = Credentials(recording, word, dotenv, is_flipped=is_flipped)
-            table = _Script(recording, word, credentials, write).table(read)
+            table = _Script(recording, word, credentials, write).table(
+                read, keeps_pages=keeps_pages
+            )
             if has_origin:  # some frameworks insist on it, and others reject one they do not know
                 table["headers"] = [*table.get("headers", []), "Origin: http://localhost"]
             try:
@@ -137,9 +151,9 @@ class _Script:
         self._before = [item for item in self._before if item not in self._abandoned]
         self._history = recording
 
-    def table(self, read: Recorded) -> ScenarioTable:
+    def table(self, read: Recorded, *, keeps_pages: bool) -> ScenarioTable:
         """Return the scenario with this read."""
-        required = list(self._required_steps())
+        required = [*self._required_steps(), *(self._pages() if keeps_pages else ())]
         for exchange in (*required, self._write, read):
             self._add(exchange)
         steps = [exchange for exchange in self._before if exchange in self._requests]
@@ -156,6 +170,17 @@ class _Script:
         table["write"] = writing if forms else writing[0]
         table["read"] = self._step(read, shared)
         return table
+
+    def _pages(self) -> list[Recorded]:
+        """Return the first pages that were loaded, each once."""
+        pages: dict[tuple[object, ...], Recorded] = {}
+        for exchange in self._before:
+            is_page = not (
+                exchange.request.changes_data or _FILE_PATH.search(exchange.request.path)
+            )
+            if is_page and exchange.has_succeeded and not exchange.sends(self._word):
+                pages.setdefault(exchange.operation, exchange)
+        return list(pages.values())[:_PAGES_MAX]
 
     def _required_steps(self) -> Iterator[Recorded]:
         """Yield the requests that have changed data, begun a session or ended one."""

@@ -61,6 +61,12 @@ def test_a_read_by_key_comes_before_a_list() -> None:
     ]
 
 
+def test_the_last_proposal_keeps_a_page_that_may_have_created_the_tables() -> None:
+    recording = [seen("/install"), seen("/logo.png"), seen("/install"), *use()]
+    setups = [proposal.table.get("setup") for proposal in derive(recording, WORD, {})]
+    assert setups == [None, ["/install"]]
+
+
 def test_the_redirect_of_a_shortener_is_its_read() -> None:
     url = f"https://shop.test/{WORD}"
     assert first(
