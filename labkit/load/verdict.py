@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from labkit.load.causes import Kind
-from labkit.load.record import LoadRecord, overlaps
+from labkit.load.record import LoadRecord, Loss, overlaps
 from labkit.load.results import (
     DisturbanceResult,
     DisturbanceVerdict,
@@ -72,6 +72,8 @@ def judge(record: LoadRecord, disturbance: LoadDisturbance) -> DisturbanceResult
         verdict = "skipped"
     elif avoidable and avoidable <= {Kind.MACHINE, Kind.RATE_LIMIT}:
         verdict = "inconclusive"
+    elif problem and not avoidable and _ends_in_overload(record, losses):
+        verdict, problem = "inconclusive", f"{problem}, but this machine was overloaded"
     elif avoidable or problem:
         verdict = "failed"
     elif not losses and _has_missed_a_change(record, disturbance):
@@ -103,6 +105,14 @@ def with_writes(result: DisturbanceResult, writes: ReadBackResult) -> Disturbanc
     if verdict != "failed" and writes["verdict"] != "passed":
         verdict = writes["verdict"]
     return {**result, "verdict": verdict, "writes": writes}
+
+
+def _ends_in_overload(record: LoadRecord, losses: Sequence[Loss]) -> bool:
+    """Return whether the last request timed out while the machine may have slowed the server."""
+    last = max(losses, default=None)
+    return bool(
+        last and last.is_timeout and overlaps(record.overloads, last.sent_at, last.ended_at)
+    )
 
 
 def _has_missed_a_change(record: LoadRecord, disturbance: LoadDisturbance) -> bool:

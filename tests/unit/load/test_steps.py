@@ -124,6 +124,17 @@ def test_a_container_that_died_with_its_store_is_not_told_to_reconnect():
     assert [(item["cause"], item["dependency"]) for item in avoidable] == [("exit", db.name)]
 
 
+@pytest.mark.parametrize(("overloads", "verdict"), [([], "failed"), ([(20, 45)], "inconclusive")])
+def test_a_container_that_stays_slow_fails_only_on_a_quiet_machine(overloads, verdict):
+    record = other("compose/web", {1: [A], 10.1: [], 11: [B]})
+    record.orchestrator, record.overloads = "compose", overloads
+    record.losses = [loss._replace(address="") for loss in waits(11, 40, 3)]
+    release = LoadDisturbance(
+        name="release", action="", started_at=10, ended_at=42, problem="it did not recover"
+    )
+    assert judge(record, release)["verdict"] == verdict
+
+
 def test_a_version_that_does_not_listen_yet_gets_longer_than_one_that_answers_with_errors():
     losses = [refused(1), *waits(1, 2), *errors(1, 2, status=502), *errors(1, 2, status=500)]
     *starting, broken = (failing_requests(loss, is_release=True).timeout_s for loss in losses)
