@@ -12,6 +12,11 @@ test("a result that fits is scrolled no further than it needs", () => {
   assert.equal(distanceToResult(FRAME, box(400, 594)), 100);
 });
 
+test("the cursor below a result is shown, but never in place of the result's beginning", () => {
+  assert.equal(distanceToResult(FRAME, box(400, 594), undefined, 40), 140);
+  assert.equal(distanceToResult(FRAME, box(16, 494), undefined, 40), 10);
+});
+
 test("a long result shows its beginning, unless that would hide the verdict", () => {
   assert.equal(distanceToResult(FRAME, box(-194, 900), box(100, 140)), -200);
   assert.equal(distanceToResult(FRAME, box(6, 1200), box(754, 794)), 300);

@@ -257,7 +257,11 @@ export async function landOn(panel, index, align = "start", cursor = index) {
   const { content } = panel;
   const [cell, selected] = [content.widgets[index], content.widgets[cursor]];
   const keptCell = () => (content.activeCell === selected ? cell : content.activeCell);
-  const follow = () => keptCell()?.node.scrollIntoView({ block: keptCell() === cell ? align : "nearest" });
+  function follow() {
+    // One step on, as from a heading to its code, the learner still wants to see where they arrived.
+    if ([cursor, cursor + 1].includes(content.activeCellIndex)) cell.node.scrollIntoView({ block: align });
+    if (keptCell() !== cell) keptCell()?.node.scrollIntoView({ block: "nearest" });
+  }
   const observer = new ResizeObserver(follow);
   const listeners = new AbortController();
   function abort() {

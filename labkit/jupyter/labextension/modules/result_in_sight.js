@@ -8,13 +8,15 @@ const INPUT_EVENTS = ["wheel", "pointerdown", "keydown"];
 const MODIFIERS = ["Alt", "Control", "Meta", "Shift"];
 const RENDERING_MS = 10_000; // a widget gets its height only after its cell has ended
 const MARGIN_PX = 6;
+const CURSOR_PX = 40; // the first line of the next cell
 
 // Returns how far to scroll down, so that `frame` shows all of `output`. If that is too high, it shows the beginning,
-// unless the `verdict` would then be hidden. Each is a rectangle with `top` and `bottom`.
-export function distanceToResult(frame, output, verdict) {
+// unless the `verdict` would then be hidden. Each is a rectangle with `top` and `bottom`. Room that is left shows
+// `below` pixels more.
+export function distanceToResult(frame, output, verdict, below = 0) {
   const toTop = output.top - frame.top - MARGIN_PX;
   const toBottom = (box) => box.bottom - frame.bottom + MARGIN_PX;
-  if (toBottom(output) <= toTop) return Math.min(toTop, Math.max(0, toBottom(output)));
+  if (toBottom(output) <= toTop) return Math.min(toTop, Math.max(0, toBottom(output) + below));
   if (!verdict) return toTop;
   return Math.max(toTop, Math.min(toBottom(verdict), verdict.top - frame.top - MARGIN_PX));
 }
@@ -91,6 +93,7 @@ export class ResultInSight {
     const box = (verdict ?? view)?.getBoundingClientRect();
     const isExplained = verdict && node.querySelector(".jp-RenderedMarkdown"); // that text ends the output
     const essential = box && { top: box.top, bottom: isExplained ? output.bottom : box.bottom };
-    outerNode.scrollTop += distanceToResult(frame, output, essential);
+    const below = activeCellIndex === index + 1 ? CURSOR_PX : 0;
+    outerNode.scrollTop += distanceToResult(frame, output, essential, below);
   }
 }
