@@ -135,7 +135,7 @@ def test_buttons_answer_while_a_cell_runs_and_the_chapter_ends(course, browser):
         student.see("You solved task 00.1")
         student.page.get_by_role("link", name="An image of your own").click()
         student.run('learn."00.2')
-        student.run("# Task 00.2", "# Task 00.2\n%docker ps")
+        student.run("^# Task 00.2\n", "# Task 00.2\n%docker ps")
         student.see("Not yet")
         recipe = r"FROM busybox\nCOPY app.py /app/\nCMD tail -f /app/app.py"
         shell(student, f"printf '{recipe}' | docker build -t hello:1 -f - .")
