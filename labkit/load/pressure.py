@@ -50,6 +50,16 @@ async def watch_pressure(record: LoadRecord, throttled_periods: Callable[[Replic
         before = after
 
 
+def overload_meter() -> Callable[[], bool]:
+    """Return a function that tells whether the machine was overloaded, on average, since now."""
+    started = time.monotonic()
+    before = {resource: _waited_s(resource, scope) for resource, (scope, _) in _LIMITS.items()}
+    return lambda: any(
+        _waited_s(resource, scope) - before[resource] > limit * (time.monotonic() - started)
+        for resource, (scope, limit) in _LIMITS.items()
+    )
+
+
 def add_period(record: LoadRecord, before: Sample, after: Sample) -> None:
     """Record whether the machine was overloaded, or a replica throttled, between two samples."""
     period, elapsed_s = (before.at, after.at), after.at - before.at

@@ -161,6 +161,8 @@ def expect_private(trial: ComposeTrial, exposures: list[str]) -> Verdict:
 
 def _storage_hint(trial: ComposeTrial | KubeTrial) -> str:
     storage = "PersistentVolumeClaim" if isinstance(trial, KubeTrial) else "named volume"
+    if trial.app.data_directory and not trial.app.stores:
+        return trial.say(f"A {storage} must be mounted at {{directory}}, where {{service}} writes.")
     holder = trial.say("{store}" if trial.app.stores else "{service}")
     return f"A {storage} must be mounted at the very directory to which {holder} writes its data."
 

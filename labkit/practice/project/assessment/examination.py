@@ -18,13 +18,20 @@ from labkit.lessons.checks.checklist import transcript
 from labkit.lessons.checks.checks import CheckResult, evaluate
 from labkit.lessons.checks.state.commands import recording
 from labkit.load.application import read_application
+from labkit.load.pressure import overload_meter
 from labkit.load.results import LoadSummary
 from labkit.practice.project.assessment.places import places_of
 from labkit.practice.project.assessment.plan import Deployment, Step, plan_of
 from labkit.practice.project.assessment.results import Harm, Observation, Picture, Result
 from labkit.practice.project.assessment.traits import KEYS_OF_CAUSES, TRAITS
-from labkit.practice.project.trial import Setting, Trial
+from labkit.practice.project.image_checks import serves
+from labkit.practice.project.kubernetes_checks import service_answers
+from labkit.practice.project.service_checks import publishes
+from labkit.practice.project.trial import START_S, Setting, Trial
 from labkit.views.rollout.picture import describe, draw
+
+_STARTS = (serves, publishes, service_answers)
+"""The requirements that wait for the application to start."""
 
 
 def examine_here(lab: int, no_release: str) -> Iterator[str]:
@@ -96,10 +103,14 @@ def _judge(step: Step, trial: Trial, *, has_lab: bool = True) -> Result:
         return check.function(world)
 
     trial.blamed, trial.loads, trial.lost_writes = [], [], 0
-    started = time.monotonic()
+    started, was_overloaded = time.monotonic(), overload_meter()
     checked = evaluate(replace(check, function=function), trial)
+    is_late = step.general in _STARTS and time.monotonic() - started > START_S
     if checked.state == "passed":
         result = step.result(trial.app, "passed")
+    elif checked.outcome == "unmet" and is_late and was_overloaded():
+        reason = "it did not start in time, but this machine was overloaded (check again)"
+        result = step.result(trial.app, "undecided", reason)
     elif checked.outcome == "unmet":
         result = _failure(step, trial, checked)
     else:

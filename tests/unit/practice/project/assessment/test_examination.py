@@ -1,14 +1,17 @@
 """Which steps a failure keeps from running, and what a plan covers."""
 
 from dataclasses import replace
+from itertools import count
 from unittest.mock import Mock
 
 import pytest
 
 from labkit.lessons.checks.state.engine_view import ExecResult
 from labkit.lessons.checks.state.errors import CannotJudge
+from labkit.load import pressure
 from labkit.load.application import parse_application, read_application
 from labkit.practice.project import service_checks
+from labkit.practice.project.assessment import examination
 from labkit.practice.project.assessment.examination import examine
 from labkit.practice.project.assessment.plan import Step, plan_of, steps_of
 from labkit.practice.project.compose import ComposeTrial
@@ -59,6 +62,14 @@ def test_without_writes_only_what_needs_them_is_left_out(outcomes, error):
 def test_what_does_not_apply_is_untested_and_hinders_nothing(outcomes):
     results = outcomes(reads_back=NotApplicable("it takes no writes"))
     assert (results["reads_back"].outcome, results["survives"].outcome) == ("untested", "passed")
+
+
+@pytest.mark.parametrize(("waited_s", "outcome"), [(0, "failed"), (1000, "undecided")])
+def test_a_late_start_fails_only_on_a_quiet_machine(outcomes, monkeypatch, waited_s, outcome):
+    counter = count(0, waited_s)
+    monkeypatch.setattr(pressure, "_waited_s", lambda *_: next(counter))
+    monkeypatch.setattr(examination, "START_S", 0)
+    assert outcomes(service_answers=Unmet("no answer"))["service_answers"].outcome == outcome
 
 
 def test_no_later_test_is_blamed_for_an_application_that_stays_down(outcomes):
