@@ -14,7 +14,7 @@ from labkit.lessons.checks.state.errors import CannotJudge
 from labkit.practice.project.compose import ComposeTrial, StackTrial
 from labkit.practice.project.image_checks import expect_page
 from labkit.practice.project.kubernetes import KubeTrial
-from labkit.practice.project.manifests import of_kind, replicas_of, values_of
+from labkit.practice.project.manifests import WORKLOADS, of_kind, replicas_of, values_of
 from labkit.practice.project.members import broken, unsettled
 from labkit.practice.project.requirement import NotApplicable, file_requirement, requirement
 from labkit.practice.project.runner import require
@@ -172,7 +172,8 @@ def _has_storage(trial: ComposeTrial | KubeTrial) -> Verdict:
     holders = [*trial.app.stores, trial.app.service]
     if isinstance(trial, KubeTrial):
         keys = ("persistentVolumeClaim", "volumeClaimTemplates")
-        has_storage = any(values_of([trial.workloads[name] for name in holders], *keys))
+        # A cluster may have a database that Compose, and so the description, lacks.
+        has_storage = any(values_of(of_kind(trial.objects, *WORKLOADS), *keys))
     else:
         mounts = [item for name in holders for item in trial.services[name].get("volumes") or ()]
         has_storage = any(mount.get("source") for mount in mounts)

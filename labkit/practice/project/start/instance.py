@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.dockerapi.compose_labels import SERVICE_LABEL
-from labkit.base.errors import LabkitError
+from labkit.base.errors import LabkitError, Unavailable
 from labkit.base.polling import wait_until
 from labkit.lessons.checks.state.engine_view import Container
 from labkit.load.application import Application, read_application
@@ -27,6 +27,9 @@ from labkit.practice.project.trial import START_S, Trial
 
 _QUIET_S = 10.0
 """How long a service that names no port is given to open one."""
+_SEARCH_S = 15
+_TIMED_OUT = (124, 143)
+"""The status of `timeout` from coreutils, and from BusyBox."""
 
 
 @dataclass
@@ -185,8 +188,10 @@ class Instance:
                 mounts = [mount["Destination"] for mount in container.details["Mounts"]]
                 tops = shlex.join(f"{root}{path}/" for path in ("", *mounts))
                 search = f"-xdev -type f -mmin -{minutes} -exec grep -lF {shlex.quote(word)} {{}} +"
-                output = self._trial.on_host(f"timeout 15 find {tops} {search}").stdout
-                files = sorted({line.removeprefix(root) for line in output.splitlines()})
+                result = self._trial.on_host(f"timeout {_SEARCH_S} find {tops} {search}")
+                if result.exit_code in _TIMED_OUT:
+                    raise Unavailable(f"the search in {service} took more than {_SEARCH_S} s.")
+                files = sorted({line.removeprefix(root) for line in result.stdout.splitlines()})
                 if files:
                     holders[service] = {"files": files[:100], "mounts": mounts}
         _reply(holders)

@@ -8,6 +8,7 @@ from labkit.practice.project.assessment.plan import plan_of, steps_of
 from labkit.practice.project.compose import ComposeTrial
 from labkit.practice.project.kubernetes import KubeTrial
 from labkit.practice.project.runner import Unmet
+from labkit.practice.project.service_checks import keeps_data
 
 SERVICES = {"app": {"build": {"context": "."}}, "db": {"image": "postgres:17"}}
 
@@ -19,6 +20,7 @@ def trial_of(tmp_path, monkeypatch):
     (tmp_path / "compose.yaml").touch()
     (tmp_path / "labkit.toml").write_text(
         'image = "shop"\nservice = "app"\nport = 80\nhealth = "/"\nstore = "db"\n'
+        'write = "PUT /{{id}}"\nread = "/{{id}}"\n'
     )
 
     def trial_of(images):
@@ -55,6 +57,14 @@ def test_a_wrong_selector_is_not_reported_as_a_wrong_name(trial_of):
     assert caught.value.reason == (
         "expected a Service for the Pods of shop; no selector of door matches their labels"
     )
+
+
+def test_the_files_do_not_refute_a_claim_of_a_store_that_only_the_cluster_has(trial_of):
+    trial = trial_of({"server": "shop", "db": "postgres", "archive": "mysql"})
+    trial.load()
+    assert not keeps_data.in_files(trial)
+    trial.objects[-1]["spec"]["volumeClaimTemplates"] = [{"metadata": {"name": "data"}}]
+    assert keeps_data.in_files(trial)
 
 
 def test_with_a_store_outside_the_cluster_the_disturbances_are_made_in_compose(trial_of):

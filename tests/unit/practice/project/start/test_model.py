@@ -7,10 +7,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.base.errors import Conflict, InvalidParameter
+from labkit.base.errors import Conflict, InvalidParameter, Unavailable
 from labkit.commands.surface import BufferSurface
+from labkit.lessons.checks.state.engine_view import ExecResult
 from labkit.practice.project.start.command import describe
 from labkit.practice.project.start.description import Description, save, unedited_text
+from labkit.practice.project.start.instance import Instance
 from labkit.practice.project.start.layout import read_model
 from labkit.practice.project.start.observation import data_directories
 from labkit.practice.project.start.questions import User
@@ -193,6 +195,15 @@ def test_only_an_unfinished_file_that_nobody_has_edited_is_replaced(shop: Path) 
     with pytest.raises(Conflict, match="stays as it is"):
         save(Description({"service": "c"}), shop)
     assert path.read_text() == edited
+
+
+def test_a_search_for_the_word_that_was_cut_short_is_no_result() -> None:
+    container = SimpleNamespace(running=True, pid=7, details={"Mounts": []})
+    instance = Instance()
+    instance._started_at, instance._containers = 0, lambda: [("api", "", "", container)]
+    instance._trial = SimpleNamespace(on_host=lambda _: ExecResult(143, "", ""))
+    with pytest.raises(Unavailable, match="the search in api"):
+        instance.find("walrus482", ["api"])
 
 
 def test_data_is_in_the_volume_or_the_directory_that_has_the_word() -> None:
