@@ -187,7 +187,8 @@ class Instance:
                 root = f"/proc/{container.pid}/root"
                 mounts = [mount["Destination"] for mount in container.details["Mounts"]]
                 tops = shlex.join(f"{root}{path}/" for path in ("", *mounts))
-                search = f"-xdev -type f -mmin -{minutes} -exec grep -lF {shlex.quote(word)} {{}} +"
+                # With -F, BusyBox stops reading a line at a zero byte, and so misses SQLite's rows.
+                search = f"-xdev -type f -mmin -{minutes} -exec grep -l {shlex.quote(word)} {{}} +"
                 result = self._trial.on_host(f"timeout {_SEARCH_S} find {tops} {search}")
                 if result.exit_code in _TIMED_OUT:
                     raise Unavailable(f"the search in {service} took more than {_SEARCH_S} s.")

@@ -62,7 +62,7 @@ class Developer(BufferSurface):
 @pytest.mark.release
 def test_one_use_describes_a_container_that_keeps_a_file(start, tmp_path: Path) -> None:
     script = r"""#!/bin/sh
-[ $REQUEST_METHOD = POST ] && { head -c $CONTENT_LENGTH; echo; } >> /srv/notes/all
+[ $REQUEST_METHOD = POST ] && { printf '\0'; head -c $CONTENT_LENGTH; echo; } >> /srv/notes/all
 printf 'Content-Type: text/plain\r\n\r\n'; cat /srv/notes/all
 """
     (tmp_path / "notes").write_text(script)
