@@ -135,6 +135,10 @@ def test_buttons_answer_while_a_cell_runs_and_the_chapter_ends(course, browser):
         student.see("You solved task 00.1")
         student.page.get_by_role("link", name="An image of your own").click()
         student.run('learn."00.2')
+        own = 'FROM python:slim\nRUN pip install flask\nCOPY . /app/\nCMD ["python", "/app/app.py"]'
+        header = "%%writefile update/Dockerfile && docker build -q -t hello:3 update"
+        student.run("# Task 00.2a", f"{header}\n# Task 00.2a\n{own}")
+        student.see("You solved task 00.2a")
         student.run("^# Task 00.2\n", "# Task 00.2\n%docker ps")
         student.see("Not yet")
         recipe = r"FROM busybox\nCOPY app.py /app/\nCMD tail -f /app/app.py"
@@ -170,10 +174,9 @@ def test_a_renamed_exercise_hands_in_its_work_in_the_terminal(course, browser):
         student.see_result("1 of")
         student.picture("exercise")
         student.click("Hand in")
-        student.see("Include your work")
+        student.see("Hand in your transcript?")
         student.picture("include")
-        student.confirm()
-        student.see("running cell")
+        student.page.get_by_role("button", name="Hand in with transcript").click()
         student.show_panel()
         student.see("File to upload: 1 of")
 
@@ -257,8 +260,7 @@ def test_commands_before_and_after_a_cell_are_handed_in_in_their_order(course, b
         student.click("Check")
         student.see_result("4 of 10")
         student.click("Hand in")
-        student.see("Include your work")
-        student.confirm()
-        student.see("running cell")
+        student.see("Hand in your transcript?")
+        student.page.get_by_role("button", name="Hand in with transcript").click()
         student.show_panel()
         student.see("File to upload: 4 of 10")
