@@ -138,7 +138,7 @@ def test_buttons_answer_while_a_cell_runs_and_the_chapter_ends(course, browser):
         own = 'FROM python:slim\nRUN pip install flask\nCOPY . /app/\nCMD ["python", "/app/app.py"]'
         header = "%%writefile update/Dockerfile && docker build -q -t hello:3 update"
         student.run("# Task 00.2a", f"{header}\n# Task 00.2a\n{own}")
-        student.see("You solved task 00.2a")
+        student.see("a container of it shows that page")
         student.run("^# Task 00.2\n", "# Task 00.2\n%docker ps")
         student.see("Not yet")
         recipe = r"FROM busybox\nCOPY app.py /app/\nCMD tail -f /app/app.py"
