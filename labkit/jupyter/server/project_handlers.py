@@ -61,8 +61,10 @@ class _FileHandler(CourseHandler):
     async def _respond_with_file(
         self, path: str, *, has_content: bool = False, new_text: str | None = None
     ) -> None:
+        server = LabPaths.from_environment()  # noqa: TID251 - an entrance
+
         def run() -> JsonDict:
-            directory, name = project_file(self.root, path)
+            directory, name = project_file(self.root, path, server)
             if new_text is not None:
                 # Jupyter's own way makes a backup beside the file, which may be a link elsewhere.
                 (directory / name).parent.mkdir(parents=True, exist_ok=True)
@@ -81,7 +83,7 @@ class _FileHandler(CourseHandler):
         self.finish(json.dumps(body, default=json_default))
 
 
-def project_file(root: Path, path: str) -> tuple[Path, str]:
+def project_file(root: Path, path: str, server: LabPaths) -> tuple[Path, str]:
     """Return the project and its file that a path of the drive names. Raises LabkitError."""
     from labkit.jupyter.server.exam_files import task_directories
     from labkit.lessons.progress.projects import known_projects, poll_directory
@@ -94,9 +96,10 @@ def project_file(root: Path, path: str) -> tuple[Path, str]:
         raise NotFound("the path names no project of a course")
     key, *parts = (root / path).relative_to(course).parts
     with answers_of_copy(course):
-        tasks = task_directories(LabPaths.from_environment()).values()  # noqa: TID251 - an entrance
-        folders = (poll_directory(), *known_projects(), *(task.resolve() for task in tasks))
-        by_key = {project_key(folder): folder for folder in folders}
+        by_key = {project_key(folder): folder for folder in (poll_directory(), *known_projects())}
+        if key not in by_key:  # a damaged exam must not keep anyone from saving a project's file
+            tasks = [task.resolve() for task in task_directories(server).values()]
+            by_key = {project_key(folder): folder for folder in tasks}
     if key not in by_key:
         raise NotFound("the path names no project or exam task of this course")
     directory, name = by_key[key], "/".join(parts)

@@ -156,6 +156,7 @@ def test_the_editor_reaches_the_given_files_of_the_open_task(lab, tmp_path, monk
     assert lab.run(f"exam task {number % len(tasks) + 1}")[0] == 0
     assert describe_workspace(paths, course, course / EXAM_NOTEBOOK, "own")["files"] == {}
     # Its editor may still be open.
-    assert project_file(tmp_path, f"{folder}/report.yaml") == (directory, "report.yaml")
+    server = LabPaths.from_environment()
+    assert project_file(tmp_path, f"{folder}/report.yaml", server) == (directory, "report.yaml")
     with pytest.raises(NotFound):
-        project_file(tmp_path, f"course/{project_key(directory.parent)}/report.yaml")
+        project_file(tmp_path, f"course/{project_key(directory.parent)}/report.yaml", server)

@@ -7,6 +7,7 @@ import pytest
 
 from labkit import cli
 from labkit.base.errors import InvalidParameter, NotFound
+from labkit.base.lab.paths import LabPaths
 from labkit.jupyter.server.project_handlers import project_file
 from labkit.jupyter.server.project_state import page_in_own_names
 from labkit.lessons.progress import projects
@@ -201,13 +202,14 @@ def test_the_editor_reaches_only_the_files_of_a_recorded_project(copy, tmp_path)
     (shop / "out").symlink_to(other)
     (shop / "hooks").symlink_to(".git/hooks")
     key = f"course/{project_key(shop)}"
-    assert project_file(tmp_path, f"{key}/k8s/.new.yaml") == (shop, "k8s/.new.yaml")
+    server = LabPaths.from_environment()
+    assert project_file(tmp_path, f"{key}/k8s/.new.yaml", server) == (shop, "k8s/.new.yaml")
     for name in ("../other/a", "out/a", ".git/config", ".GIT/config", "hooks/pre-push", "", "a\0"):
         with pytest.raises(InvalidParameter):
-            project_file(tmp_path, f"{key}/{name}")
+            project_file(tmp_path, f"{key}/{name}", server)
     for path in (f"course/{project_key(other)}/a", f"{project_key(shop)}/a", "course"):
         with pytest.raises(NotFound):
-            project_file(tmp_path, path)
+            project_file(tmp_path, path, server)
     shop.rename(tmp_path / "store")
     with pytest.raises(NotFound, match="no longer in"):
-        project_file(tmp_path, f"{key}/Dockerfile")
+        project_file(tmp_path, f"{key}/Dockerfile", server)
