@@ -71,6 +71,9 @@ def words(application: Application) -> dict[str, str]:
     stores = " and ".join(application.stores)
     names = dict.fromkeys((application.entry, application.service, *application.stores))
     *others, last = names
+    page = "the page" if application.health == "/" else application.health or "/"
+    # A proxy or a login may refuse that path. The check accepts this, so no title may claim more.
+    may_refuse = not application.health or application.entry != application.service
     return {
         "service": application.service,
         "entry": application.entry,
@@ -79,5 +82,6 @@ def words(application: Application) -> dict[str, str]:
         "store": stores or "its store",
         "directory": application.data_directory or "its data directory",
         "health": application.health or "a new path such as /healthz",
-        "page": "the page" if application.health == "/" else application.health or "/",
+        "page": page,
+        "responder": application.entry if may_refuse else page,
     }

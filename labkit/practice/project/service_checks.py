@@ -70,7 +70,7 @@ def _publishes_port(trial: ComposeTrial) -> Verdict:
 
 
 @requirement(
-    "It starts, and {page} answers on a published port", in_files=_publishes_port, is_gate=True
+    "It starts, and {responder} answers on a published port", in_files=_publishes_port, is_gate=True
 )
 def publishes(trial: ComposeTrial) -> Verdict:
     trial.deploy()
