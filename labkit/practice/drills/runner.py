@@ -269,13 +269,26 @@ class Runner:
             )
         if self.drill.scene.platform == "kubernetes":
             self._start_cluster()
-            names = " ".join(self.drill.namespaces)
-            taken += self.run(f"kubectl get namespace {names} --ignore-not-found -o name").split()
+            for name in self.drill.namespaces:
+                phase = self.namespace_phase(name)
+                if phase == "Terminating":
+                    raise Conflict(
+                        f"cannot build the drill yet: the namespace {name} is still being removed",
+                        hint=f"try again in a minute; `kubectl describe namespace {name}` says "
+                        "what the removal waits for",
+                    )
+                if phase:
+                    taken.append(f"namespace/{name}")
         if taken:
             raise Conflict(
                 f"cannot build the drill: {taken[0]} already exists",
                 hint="remove it, or choose another --seed",
             )
+
+    def namespace_phase(self, name: str) -> str:
+        """Return `Active` or `Terminating`, or "" if there is no such namespace."""
+        query = f"kubectl get namespace {name} --ignore-not-found -o jsonpath={{.status.phase}}"
+        return self.run(query)
 
     def deploy(self, files: dict[str, str], *, check: bool = True) -> str:
         """Write files and deploy them. In a drill by hand, the script is run but never written."""

@@ -221,7 +221,7 @@ def is_gone(call: Call, runner: Runner) -> bool:
         return True
     if state == "stopped":
         call.client.json("POST", "/v1/kube", {"nodes": 0, "hollow": 0})
-    phase = runner.run("kubectl get namespace <app> --ignore-not-found -o jsonpath={.status.phase}")
+    phase = runner.namespace_phase(runner.drill.values["app"])
     if phase == "Active" and state == "stopped":
         wait_until(lambda: runner.drill.is_solved(runner.world), _RESTART_S, every_s=1.0)
     return phase != "Active"

@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+from labkit.base.errors import Conflict
 from labkit.base.kubeapi.programs import find_program
 from labkit.base.polling import wait_until
 from labkit.client.selection import Selection
@@ -292,6 +293,25 @@ def test_only_a_real_repair_passes(name: str, tmp_path: Path) -> None:
             assert_refuses_fake(runner, fake)
     untested = {drill.fill(goal.title) for goal in goals_to_refuse(name)} - refused
     assert not untested, "add a wrong answer that fails these to drill_fakes.py"
+
+
+def test_a_namespace_that_is_still_being_removed_is_named_as_that(tmp_path: Path) -> None:
+    drill = drill_with("kube-service-selector")
+    finalizers = (
+        """kubectl patch namespace <app> --type merge -p '{"metadata":{"finalizers":%s}}'"""
+    )
+    with contextlib.closing(Runner(drill, tmp_path, Selection.from_environment())) as runner:
+        runner.ensure_unused()
+        runner.run("kubectl create namespace <app>")
+        with pytest.raises(Conflict, match="already exists"):
+            runner.ensure_unused()
+        runner.run(finalizers % '["example.com/hold"]')
+        runner.run("kubectl delete namespace <app> --wait=false")
+        with pytest.raises(Conflict, match="is still being removed"):
+            runner.ensure_unused()
+        runner.run(finalizers % "null")
+        assert eventually(lambda: not runner.namespace_phase(drill.values["app"]))
+        runner.ensure_unused()
 
 
 @pytest.mark.parametrize("name", cases(scene.variants[0].name for scene in SHOPS))
