@@ -11,6 +11,7 @@ import json
 import shlex
 from dataclasses import dataclass, replace
 
+from tests.support.seed import SEED
 from tests.tools.settings import SETTINGS, VARIABLE, WITH_MISTAKES
 
 PYTEST = "python -m pytest -q -rfE --tb=short --dist loadfile --max-worker-restart=0 --listed-skips"
@@ -95,6 +96,13 @@ def lessons(name: str) -> Part:
     return Part(name, command, unread=PROSE + OTHER_TESTS, is_per_lesson=True)
 
 
+def milestones(name: str, options: str, *, turn: int) -> Part:
+    """Return a part with every second milestone. They all use the same images, so each runs either
+    on stand-ins or behind the mock Docker Hub, as the seed decides."""
+    share = f"milestone --shard {(SEED + turn) % 2 + 1}/2"
+    return Part(name, course(options, share), unread=PROSE + OTHER_TESTS)
+
+
 BROWSER = ("tests/browser/apt.txt",)
 # Outside tests/unit, only these run commands that they read from README or the manual.
 DOCUMENTED = "course/docs"
@@ -116,8 +124,8 @@ RELEASE = [
     Part("walks", pytest("quick,long,release", "browser"), packages=BROWSER),
     *map(lessons, SETTINGS),
     Part("readme", pytest("release", "external", workers=2), unread=MANUAL + OTHER_TESTS),
-    Part("milestones", course("--downloads", "milestone"), unread=PROSE + OTHER_TESTS),
-    Part("milestones-online", course("--online", "milestone"), unread=PROSE + OTHER_TESTS),
+    milestones("milestones", "--downloads", turn=0),
+    milestones("milestones-online", "--online", turn=1),
     Part(
         "release-lab",
         pytest("release", "lab"),
