@@ -14,7 +14,12 @@ from typing import Any
 
 from labkit.base.dockerapi.compose_labels import SERVICE_LABEL
 from labkit.base.errors import LabkitError, Unavailable
+from labkit.base.kubeapi.pods import node_of
 from labkit.base.polling import wait_until
+from labkit.client.diagnosis.collect import Facts
+from labkit.client.diagnosis.kube_facts import key_of
+from labkit.client.diagnosis.kube_waits import unscheduled
+from labkit.client.selection import Selection
 from labkit.lessons.checks.state.engine_view import Container
 from labkit.load.application import Application, read_application
 from labkit.practice.project.compose import ComposeTrial
@@ -89,11 +94,12 @@ class Instance:
             parts = self._settled_parts(expected)
             if isinstance(trial, ComposeTrial) and any(part.has_failed for part in parts):
                 parts = self._started_again(trial, parts, expected)
+            pending = _scheduling_problems(trial) if isinstance(trial, KubeTrial) else {}
         except LabkitError as error:
             problem = error.found if isinstance(error, Unmet) else error.message
             _reply({"problem": "\n".join([problem, *self._failures()])})
         else:
-            _reply({"parts": [asdict(part) for part in parts]})
+            _reply({"parts": [asdict(part) for part in parts], "pending": pending})
 
     def _started_again(
         self, trial: ComposeTrial, parts: list[Part], expected: dict[str, bool]
@@ -196,6 +202,24 @@ class Instance:
                 if files:
                     holders[service] = {"files": files[:100], "mounts": mounts}
         _reply(holders)
+
+
+def _scheduling_problems(trial: KubeTrial) -> dict[str, str]:
+    """Return why each workload has a Pod without a node. Such a Pod has no container or log."""
+    keys = {}
+    for name in trial.workloads:
+        for listed in trial.pods(name):
+            if not node_of(listed):
+                keys[name] = key_of("pods", listed)
+    if not keys:
+        return {}
+    problems = {}
+    with Facts(Selection.isolated(trial.paths)) as facts:
+        cluster = facts.whole_cluster
+        for name, key in keys.items():
+            if cluster and (pod := cluster.view.value(key)) and not node_of(pod):
+                problems[name] = "\n".join(finding.text for finding in unscheduled(cluster, pod))
+    return problems
 
 
 def _silent(parts: list[Part], services: Iterable[str]) -> set[str]:

@@ -42,9 +42,11 @@ class Endpoint(NamedTuple):
 class RunningCopy:
     """The application in a lab. Its coroutines run in a thread, while the user is being asked."""
 
-    def __init__(self, lab: BaseLab, parts: list[Part]) -> None:
+    def __init__(self, lab: BaseLab, parts: list[Part], pending: dict[str, str]) -> None:
         self._lab, self._api = lab, lab.clients()[1]
         self.parts = {part.service: part for part in parts}
+        self.pending = pending
+        """For each service with a Pod that has got no node, the reason."""
         self._targets: dict[Endpoint, Target] = {}
         self._loop = asyncio.new_event_loop()
         self._thread = Thread(target=self._loop.run_forever, daemon=True)
@@ -140,7 +142,7 @@ def running_copy(
         result = _call(lab, f"instance.start({model.platform!r}, {expected!r})")
         if "problem" in result:
             raise Unavailable(result["problem"])
-        copy = RunningCopy(lab, [Part(**fields) for fields in result["parts"]])
+        copy = RunningCopy(lab, [Part(**fields) for fields in result["parts"]], result["pending"])
         try:
             yield copy
         finally:

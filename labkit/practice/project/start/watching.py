@@ -31,6 +31,10 @@ from labkit.practice.project.start.survey import Survey
 _VISITED_MAX = 20
 _ATTEMPTS_MAX = 4
 """How often the user is asked to complete the recording, and how many proposals are replayed."""
+_PENDING_ADVICE = (
+    "The copy's cluster has only one node. Change your files so that the Pod fits there: for "
+    "example, remove a nodeSelector, or make a required affinity a preferred one. Then start again."
+)
 
 
 @dataclass(frozen=True)
@@ -96,6 +100,8 @@ def _observe(copy: RunningCopy, survey: Survey) -> list[Endpoint]:
     for name, service in model.services.items():
         if not (part := copy.parts.get(name)):
             survey.user.say(f"  {name} has no container")
+            if name in copy.pending:
+                survey.user.say(indent(f"{copy.pending[name]}.\n{_PENDING_ADVICE}", "    "))
             continue
         listens = bool(part.ports or part.loopback_ports)
         if not (part.has_failed or listens or service.ports):

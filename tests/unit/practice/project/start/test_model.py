@@ -2,20 +2,30 @@
 
 from __future__ import annotations
 
+import json
+from contextlib import closing, nullcontext
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
 from labkit.base.errors import Conflict, InvalidParameter, Unavailable
+from labkit.base.lab.paths import LabPaths
+from labkit.client.diagnosis.kube_facts import Cluster
+from labkit.cluster.control import View
 from labkit.commands.surface import BufferSurface
 from labkit.lessons.checks.state.engine_view import ExecResult
+from labkit.practice.project.kubernetes import KubeTrial
+from labkit.practice.project.start import watching
 from labkit.practice.project.start.command import describe
 from labkit.practice.project.start.description import Description, save, unedited_text
 from labkit.practice.project.start.instance import Instance
 from labkit.practice.project.start.layout import read_model
+from labkit.practice.project.start.model import Model, Service
 from labkit.practice.project.start.observation import data_directories
 from labkit.practice.project.start.questions import User
+from labkit.practice.project.start.running_copy import RunningCopy
 from labkit.practice.project.start.survey import Survey
 
 STAGES = "FROM node AS dev\nFROM node AS final"
@@ -204,6 +214,41 @@ def test_a_search_for_the_word_that_was_cut_short_is_no_result() -> None:
     instance._trial = SimpleNamespace(on_host=lambda _: ExecResult(143, "", ""))
     with pytest.raises(Unavailable, match="the search in api"):
         instance.find("walrus482", ["api"])
+
+
+@pytest.mark.parametrize(
+    ("spec", "reason"),
+    [
+        ({"nodeSelector": {"disk": "ssd"}}, "no node has the label disk=ssd of its nodeSelector"),
+        ({"affinity": {"nodeAffinity": {}}}, "didn't match Pod's node affinity/selector"),
+    ],
+)
+def test_a_pod_that_fits_no_node_is_explained(spec, reason, monkeypatch, capsys) -> None:
+    message = "0/1 nodes are available: 1 node(s) didn't match Pod's node affinity/selector."
+    status = {"conditions": [{"type": "PodScheduled", "status": "False", "message": message}]}
+    pod = {"metadata": {"name": "api-1", "namespace": "shop"}, "spec": spec, "status": status}
+    view = View()
+    view.put("pods/shop/api-1", {"kind": "Pod", **pod}, 1)
+    view.put("nodes/node1", {"kind": "Node", "metadata": {"name": "node1"}, "spec": {}}, 1)
+    trial = Mock(KubeTrial, workloads={"api": {}}, paths=LabPaths.from_environment())
+    trial.pods.return_value, trial.members.return_value = [pod], []
+    replacements = {
+        "read_application": Mock(),
+        "trial_for": lambda *_: trial,
+        "Facts": lambda _: nullcontext(SimpleNamespace(whole_cluster=Cluster(view))),
+        "START_S": -1,
+    }
+    for name, value in replacements.items():
+        monkeypatch.setattr(f"{Instance.__module__}.{name}", value)
+    Instance().start("kubernetes", {"api": True})
+    reply, user = json.loads(capsys.readouterr().out), User(call())
+    survey = Survey(Model("kubernetes", {"api": Service("api")}), user, Description())
+    with closing(RunningCopy(Mock(clients=lambda: (None, None)), [], reply["pending"])) as copy:
+        watching._observe(copy, survey)
+    text = " ".join(user.call.surface.stdout.split())
+    assert "api has no container Pod api-1 is Pending" in text
+    assert reason in text
+    assert "remove a nodeSelector" in text
 
 
 def test_data_is_in_the_volume_or_the_directory_that_has_the_word() -> None:
