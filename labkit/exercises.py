@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from labkit.cluster.raft.commit import maybe_commit
     from labkit.practice.drills.assignment import judge_assignment
     from labkit.practice.exam.assignment import build_task, collect_files, judge_task
-    from labkit.practice.project.assignment import examine, judge_milestone
+    from labkit.practice.project.assignment import examine, judge_milestone, milestone_images
     from labkit.practice.raft.check import expect_raft
     from labkit.practice.scheduler.stages import expect_stage
     from labkit.records.course.exercise_source import students_notebook
@@ -24,6 +24,7 @@ __all__ = [
     "judge_milestone",
     "judge_task",
     "maybe_commit",
+    "milestone_images",
     "students_notebook",
 ]
 
@@ -37,6 +38,7 @@ _MODULES = {
     "judge_milestone": "labkit.practice.project.assignment",
     "judge_task": "labkit.practice.exam.assignment",
     "maybe_commit": "labkit.cluster.raft.commit",
+    "milestone_images": "labkit.practice.project.assignment",
     "students_notebook": "labkit.records.course.exercise_source",
 }
 

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from labkit.base.dockerapi.image_reference import parse
@@ -327,9 +327,16 @@ def format_duration(seconds: float) -> str:
     return f"{seconds / 3600:.1f} h"
 
 
-def prepare_grader(grader: Grader, say: Callable[[str], None]) -> None:
-    """Prepare a grader for a single submission, without the self-check. Raises Unavailable."""
+def prepare_grader(
+    grader: Grader, say: Callable[[str], None], images: Sequence[str] | None = None
+) -> None:
+    """Prepare a grader for a single submission, without the self-check. Raises Unavailable.
+
+    `images` are those of the exercise's images that the submission needs; by default, all.
+    """
     exercise = grader.exercise
+    if images is not None:
+        exercise = replace(exercise, images=tuple(images))
     grader.private = (exercise.folder, Path.home())
     grader.unmet_needs = unmet_needs(exercise, grader.factory)
     if problems := prepare_images(exercise, grader.factory, say):

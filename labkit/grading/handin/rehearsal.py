@@ -6,8 +6,10 @@ import json
 import sys
 import tempfile
 from collections.abc import Sequence
+from contextlib import closing
 from pathlib import Path
 
+from labkit.base.dockerapi.image_reference import parse
 from labkit.base.errors import InvalidParameter
 from labkit.client.selection import Selection
 from labkit.client.storage import shrinking_grader_store
@@ -22,10 +24,13 @@ from labkit.grading.handin.packing import collect_work, with_variants
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.student_view import StudentView, student_view
 from labkit.grading.runner import open_grader
+from labkit.grading.sandbox.lab import write_attachments
+from labkit.grading.sandbox.work_directory import WorkFolder
 from labkit.grading.self_check import prepare_grader
 from labkit.grading.submissions.discovery import find_submissions
 from labkit.grading.submissions.original import original_exercise
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
+from labkit.lessons.checks.checks import used_images_function
 from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.report_json import ReportJson
 from labkit.records.course.editions import edition_folder
@@ -101,8 +106,26 @@ def grade_archive(
         grader = grader.for_edition(exercise.for_notebook(submission.notebook))
         grader.seed = seed
         if submission.notebook is not None and not submission.is_blank(exercise):
-            prepare_grader(grader, _print_progress)
+            images = _needed_images(grader.exercise, submission.attachments)
+            prepare_grader(grader, _print_progress, images)
         return grader.grade(submission), grader.seed_for(submission.notebook)
+
+
+def _needed_images(exercise: Exercise, files: Sequence[Attachment]) -> Sequence[str]:
+    """Return those of an exercise's images that a student's files need.
+
+    A milestone lists the images of a whole class's projects. An image that it does not list is
+    not added, because the instructor's grader lacks it too.
+    """
+    used_images = used_images_function(exercise.folder)
+    if used_images is None:
+        return exercise.images
+    with closing(WorkFolder()) as work:
+        directory = work.path.resolve() / "files"
+        directory.mkdir()
+        write_attachments(directory, files)
+        used = {parse(name).familiar for name in (*used_images(directory), *exercise.packages)}
+    return [name for name in exercise.images if parse(name).familiar in used]
 
 
 def _print_progress(text: str) -> None:

@@ -243,7 +243,7 @@ class LabFactory(BaseLabFactory):
         plan = self._plan(exercise, limits, mountpoint, group, prepare_images=prepare_images)
         if attachments:
             staging = mountpoint.with_suffix(_STAGING)
-            _write_attachments(staging, attachments)
+            write_attachments(staging, attachments)
             plan = replace(plan, work=str(staging))
 
         with open(log, "wb", buffering=0) as sink:
@@ -320,7 +320,8 @@ class LabFactory(BaseLabFactory):
         )
 
 
-def _write_attachments(folder: Path, attachments: Sequence[Attachment]) -> None:
+def write_attachments(folder: Path, attachments: Sequence[Attachment]) -> None:
+    """Write a submission's files into a directory, and never outside it."""
     with extracting_to(folder) as extractor:
         for attachment in attachments:
             if attachment.is_link:

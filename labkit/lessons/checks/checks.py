@@ -21,7 +21,7 @@ import re
 import sys
 import textwrap
 import traceback
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -370,6 +370,16 @@ def hidden_points(folder: Path) -> float:
     """Return the points of an exercise's hidden checks, also if its release has removed them."""
     removed = getattr(_load_module(folder / "checks.py"), HIDDEN_POINTS, 0)
     return float(removed + sum(check.points for check in load_checks(folder) if check.hidden))
+
+
+def used_images_function(folder: Path) -> Callable[[Path], Collection[str]] | None:
+    """Return `used_images` of `folder`/checks.py, if the images depend on the student's files.
+
+    That function takes a directory with those files, and returns the images that they need.
+    """
+    function: Callable[[Path], Collection[str]] | None
+    function = getattr(_load_module(folder / "checks.py"), "used_images", None)
+    return function if callable(function) else None
 
 
 def _load_module(path: Path) -> ModuleType:

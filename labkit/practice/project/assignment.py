@@ -37,12 +37,16 @@ _CHECKS = '''\
 """The check of a milestone of the project."""
 
 from labkit.checks import check
-from labkit.exercises import judge_milestone
+from labkit.exercises import judge_milestone, milestone_images
 
 
 @check(title={title!r}, points=10, hint="labkit project check {number}")
 def milestone(world):
     return judge_milestone(world, {number})
+
+
+def used_images(directory):
+    return milestone_images(directory, {number})
 '''
 _SETTINGS = """\
 title = "Project, milestone {number}: {title}"
@@ -111,6 +115,14 @@ def judge_milestone(world: World, number: int) -> list[Verdict]:
             found = "not checked, because of an earlier requirement" if problem is None else problem
             verdicts.append(expect(problem == "", expected=title, found=found or "met"))
     return verdicts
+
+
+def milestone_images(directory: Path, number: int) -> set[str]:
+    """Return the images that a milestone needs for `project` in a copy of a student's files."""
+    from labkit.practice.project.sandbox import images_to_check  # it needs the C core
+
+    describe_poll(directory / "project")  # as `examine` will
+    return images_to_check(MILESTONES[number - 1], directory / "project")
 
 
 def write_exercise(milestone: Milestone, directory: Path) -> None:

@@ -105,10 +105,7 @@ def judge_copy(
 ) -> Findings:
     """Judge a copy of a project. Raises LabkitError if it cannot be copied."""
     with copy_of(directory, notify) as folder:
-        images = set(milestone.tool_images)
-        with suppress(LabkitError):  # a requirement reports the same error
-            project = folder / "project"
-            images |= images_for(milestone.trial(project, read_application(project)))
+        images = images_to_check(milestone, folder / "project")
         try:
             with (
                 disposable_labs(learner, folder, images, notify) as open_lab,
@@ -124,6 +121,14 @@ def failure_of(error: LabkitError | OSError) -> str:
     if isinstance(error, CannotJudge):
         return error.message
     return f"the disposable lab failed: {error}; see `labkit doctor`"
+
+
+def images_to_check(milestone: Milestone, project: Path) -> set[str]:
+    """Return the images that the check of a milestone needs for a project."""
+    images = set(milestone.tool_images)
+    with suppress(LabkitError):  # a requirement reports the same error
+        images |= images_for(milestone.trial(project, read_application(project)))
+    return images
 
 
 def images_for(trial: Trial) -> set[str]:

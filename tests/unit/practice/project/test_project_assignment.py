@@ -9,6 +9,9 @@ from unittest.mock import Mock
 
 import pytest
 
+from labkit.base.errors import Unavailable
+from labkit.client.selection import Selection
+from labkit.grading.handin import rehearsal
 from labkit.grading.submissions.discovery import find_submissions
 from labkit.instructor.authoring.exercise.release import release_exercise
 from labkit.lessons.checks.checks import evaluate
@@ -16,9 +19,11 @@ from labkit.lessons.checks.exercise import Exercise
 from labkit.lessons.checks.state.world import World
 from labkit.load.application import read_application
 from labkit.practice.project.assignment import judge_milestone, write_exercise
+from labkit.practice.project.files import files_after
 from labkit.practice.project.milestones import MILESTONES, Milestone
 from labkit.records.course.course_directory import builtin_course
 from tests.lab.practice.project.project_answers import WRONG
+from tests.unit.grading.fake_labs import FakeLabs
 
 ROLLOUT = MILESTONES[7]
 POLL = read_application(builtin_course() / "notebooks/project/start")
@@ -49,6 +54,38 @@ def test_only_the_project_is_taken_from_a_submission(exercise: Exercise, tmp_pat
     names = {attachment.path for attachment in ada.attachments}
     assert names == {"project/Dockerfile", "project/.dockerignore", "project/README.md"}
     assert (ada.twins, ada.doubts) == ((), ())
+
+
+SHOP = {"labkit.toml": b'image = "shop"\nservice = "shop"\nport = 80\nhealth = "/"\n'}
+
+
+@pytest.mark.parametrize(
+    ("files", "images"),
+    [
+        (SHOP | {"Dockerfile": b"FROM busybox"}, "busybox"),
+        (SHOP | {"Dockerfile": b"FROM library/redis:7"}, "busybox redis:7"),
+        (SHOP | {"Dockerfile": b"FROM unlisted"}, "busybox"),
+        (files_after(1), "busybox python:3.15-slim"),
+    ],
+)
+def test_hand_in_prepares_only_the_listed_images_that_the_project_needs(
+    files: dict[str, bytes], images: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write_exercise(MILESTONES[0], tmp_path / "first")
+    release = release_exercise(Exercise.load(tmp_path / "first"), tmp_path / "release")
+    for name, data in files.items():
+        (release / "project" / name).parent.mkdir(parents=True, exist_ok=True)
+        (release / "project" / name).write_bytes(data)
+    monkeypatch.setattr(rehearsal, "open_grader", FakeLabs().open_grader)
+    monkeypatch.setattr("labkit.grading.self_check.unmet_needs", lambda *_: ())
+    monkeypatch.setattr(
+        "labkit.grading.self_check.prepare_images", lambda exercise, *_: [" ".join(exercise.images)]
+    )
+    with pytest.raises(Unavailable) as refusal:
+        rehearsal.rehearse(
+            Selection.from_environment(), release / "first.ipynb", Exercise.load(release), None
+        )
+    assert refusal.value.message == f"cannot grade first: {images}"
 
 
 @pytest.mark.parametrize(
