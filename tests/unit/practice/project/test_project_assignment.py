@@ -60,18 +60,24 @@ SHOP = {"labkit.toml": b'image = "shop"\nservice = "shop"\nport = 80\nhealth = "
 
 
 @pytest.mark.parametrize(
-    ("files", "images"),
+    ("number", "files", "images"),
     [
-        (SHOP | {"Dockerfile": b"FROM busybox"}, "busybox"),
-        (SHOP | {"Dockerfile": b"FROM library/redis:7"}, "busybox redis:7"),
-        (SHOP | {"Dockerfile": b"FROM unlisted"}, "busybox"),
-        (files_after(1), "busybox python:3.15-slim"),
+        (1, SHOP | {"Dockerfile": b"FROM busybox"}, "busybox"),
+        (1, SHOP | {"Dockerfile": b"FROM library/redis:7"}, "busybox redis:7"),
+        (1, SHOP | {"Dockerfile": b"FROM unlisted"}, "busybox"),
+        (1, files_after(1), "busybox python:3.15-slim"),
+        (4, files_after(4), "busybox python:3.15-slim redis:8"),
+        (7, files_after(7), "busybox python:3.15-slim redis:8"),
     ],
 )
 def test_hand_in_prepares_only_the_listed_images_that_the_project_needs(
-    files: dict[str, bytes], images: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    number: int,
+    files: dict[str, bytes],
+    images: str,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    write_exercise(MILESTONES[0], tmp_path / "first")
+    write_exercise(MILESTONES[number - 1], tmp_path / "first")
     release = release_exercise(Exercise.load(tmp_path / "first"), tmp_path / "release")
     for name, data in files.items():
         (release / "project" / name).parent.mkdir(parents=True, exist_ok=True)
