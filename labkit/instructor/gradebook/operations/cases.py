@@ -74,11 +74,6 @@ class Case:
     def student(self) -> str:
         return self.row.student
 
-    @property
-    def name(self) -> str:
-        """What people call the student."""
-        return self.row.origin.name or self.row.student
-
 
 @dataclass(frozen=True)
 class Option:

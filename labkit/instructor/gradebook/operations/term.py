@@ -19,6 +19,7 @@ from labkit.instructor.gradebook.term import GradedExercise, term_table
 from labkit.records.course.course_config import Course
 from labkit.records.course.exercise_settings import read_exercise_settings
 from labkit.records.course.schedule import course_time, lesson_dates
+from labkit.views.common.documents import counted
 
 
 class Stage(StrEnum):
@@ -48,18 +49,16 @@ class ExerciseState:
     due: str = ""
     stage: Stage
     next_step: str
-    students: int = 0
-    pending: int = 0
     cases: int = 0
     unmarked: int = 0
 
 
 class Term:
-    """The directories of grades in `folder`, by default the course's `grades`, kept open."""
+    """The directories of grades in `folder`, kept open."""
 
-    def __init__(self, course: Course | None, folder: Path | None = None) -> None:
+    def __init__(self, course: Course, folder: Path) -> None:
         self.course = course
-        self.folder = folder or (course.root if course else Path()) / "grades"
+        self.folder = folder
         self._opened: dict[Path, GradeDirectory] = {}
 
     def _scan(self) -> tuple[dict[str, GradeDirectory], dict[Path, str]]:
@@ -79,7 +78,7 @@ class Term:
                 continue
             if name and (first := found.setdefault(name, directory)) is not directory:
                 problems[path] = f"{first.path.name} has the grades of {name} too, and counts"
-        listed = self.course.exercises if self.course else {}
+        listed = self.course.exercises
         return {name: found[name] for name in (*listed, *found) if name in found}, problems
 
     def directory(self, name: str) -> GradeDirectory | None:
@@ -91,12 +90,10 @@ class Term:
         found, problems = self._scan()
         states = {name: _graded_state(name, directory) for name, directory in found.items()}
         listed = []
-        if course := self.course:
-            for name, source in course.exercises.items():
-                state = states.pop(name, None) or self._ungraded_state(course, source)
-                listed.append(
-                    replace(state, source=source, due=lesson_dates(course, name).due_text)
-                )
+        for name, source in self.course.exercises.items():
+            state = states.pop(name, None) or self._ungraded_state(source)
+            due = lesson_dates(self.course, name).due_text
+            listed.append(replace(state, source=source, due=due))
         unreadable = [
             ExerciseState(
                 name=path.name, title=path.name, path=path, stage=Stage.UNREADABLE, next_step=why
@@ -105,13 +102,13 @@ class Term:
         ]
         return [*listed, *states.values(), *unreadable]
 
-    def _ungraded_state(self, course: Course, source: Path) -> ExerciseState:
+    def _ungraded_state(self, source: Path) -> ExerciseState:
         name = title = source.name
         with suppress(LabkitError, OSError):  # grading it will tell what is wrong
             title = str(read_exercise_settings(source).get("title", name))
-        due = lesson_dates(course, name).due
+        due = lesson_dates(self.course, name).due
         stage, step = Stage.OPEN, "Grade the platform's download when the work is in."
-        if due is not None and due < course_time(course):
+        if due is not None and due < course_time(self.course):
             stage, step = Stage.DUE, "Download the submissions, and grade them."
         return ExerciseState(
             name=name, title=title, path=self.folder / name, stage=stage, next_step=step
@@ -136,7 +133,7 @@ class Term:
     def xlsx(self) -> bytes:
         headings, rows = self.table()
         cells = ([*row[:2], *map(_as_number, row[2:])] for row in rows)
-        return spreadsheet(self.course.title if self.course else "term", headings, cells)
+        return spreadsheet(self.course.title, headings, cells)
 
 
 def _as_number(cell: str) -> float | str:
@@ -154,8 +151,6 @@ def _graded_state(name: str, directory: GradeDirectory) -> ExerciseState:
         due=directory.record.deadline.due[:16],
         stage=stage,
         next_step=step,
-        students=len(grades) + pending,
-        pending=pending,
         cases=sum(bool(row.review) for row in grades),
         unmarked=sum(row.unmarked for row in grades),
     )
@@ -163,13 +158,13 @@ def _graded_state(name: str, directory: GradeDirectory) -> ExerciseState:
 
 def _next_step(grades: list[Grade], pending: int, record: Record) -> tuple[Stage, str]:
     if pending:
-        return Stage.GRADING, f"Finish the grading of {_count(pending, 'upload')}."
+        return Stage.GRADING, f"Finish the grading of {counted(pending, 'upload')}."
     if unseen := sum(has_reason(row.review, ReasonKind.UNSEEN) for row in grades):
-        return Stage.GRADING, f"Download again: Moodle has {_count(unseen, 'newer submission')}."
+        return Stage.GRADING, f"Download again: Moodle has {counted(unseen, 'newer submission')}."
     if cases := sum(bool(row.review) for row in grades):
-        return Stage.DECIDING, f"Decide {_count(cases, 'case')}."
+        return Stage.DECIDING, f"Decide {counted(cases, 'case')}."
     if unmarked := sum(row.unmarked for row in grades):
-        return Stage.DECIDING, f"Mark {_count(unmarked, 'written answer')}."
+        return Stage.DECIDING, f"Mark {counted(unmarked, 'written answer')}."
     if not record.exports:
         return Stage.READY, "Return the marks."
     changed = changed_since_export(record, grades)
@@ -188,7 +183,3 @@ def changed_since_export(record: Record, grades: list[Grade]) -> dict[str, str]:
             if changed.get(name) != "mark":
                 changed[name] = what
     return changed
-
-
-def _count(number: int, noun: str) -> str:
-    return f"{number} {noun}{'' if number == 1 else 's'}"

@@ -74,7 +74,6 @@ def show_student(visit: Visit) -> Reply:
         comments=cases.used_comments(directory),
         adjustments=describe_adjustments(row),
         terms=terms,
-        is_late=is_late(row),
         waived=waived,
         history=events,
         handed_in=counted and directory.contents.handed_in(counted),

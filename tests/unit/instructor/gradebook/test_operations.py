@@ -123,7 +123,7 @@ def test_the_term_follows_an_exercise_to_its_return(grades):
     term = Term(load_course(builtin_course()), grades.path.parent)
 
     def step():
-        [state] = [state for state in term.exercises() if state.students]
+        [state] = [state for state in term.exercises() if state.path == grades.path]
         return state.stage, state.next_step
 
     assert step() == (Stage.DECIDING, "Decide 1 case.")
