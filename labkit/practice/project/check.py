@@ -6,9 +6,9 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from labkit.base.errors import NotFound
 from labkit.client.selection import Selection
 from labkit.practice.project.findings import Findings, judge
+from labkit.practice.project.folder import require_folder
 from labkit.practice.project.milestones import Milestone
 
 _Notify = Callable[[str], None]
@@ -21,8 +21,7 @@ def check_project(
 
     Raises LabkitError if the project cannot be read.
     """
-    if not directory.is_dir():
-        raise NotFound(f"there is no project in {directory}", hint="labkit project start")
+    require_folder(directory)
     findings = check_files(milestone, directory)
     if findings.unmet or findings.exemption:
         return findings

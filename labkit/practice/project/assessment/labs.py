@@ -16,13 +16,14 @@ from dataclasses import replace
 from pathlib import Path
 from queue import SimpleQueue
 
-from labkit.base.errors import LabkitError, NotFound
+from labkit.base.errors import LabkitError
 from labkit.client.selection import Selection
 from labkit.load.application import read_application
 from labkit.practice.project.assessment import examination, version_checks
 from labkit.practice.project.assessment.history import export, history_of
 from labkit.practice.project.assessment.plan import AREAS, BUILD, Plan, plan_of, steps_of
 from labkit.practice.project.assessment.results import Assessment, Result
+from labkit.practice.project.folder import require_folder
 from labkit.practice.project.route_checks import GATEWAY_IMAGE, routes_requests
 from labkit.practice.project.sandbox import (
     OpenLab,
@@ -48,8 +49,7 @@ def assess(
 
     Raises LabkitError if the project cannot be read.
     """
-    if not directory.is_dir():
-        raise NotFound(f"there is no project in {directory}", hint="labkit project start")
+    require_folder(directory)
     started_at, application = time.time(), read_application(directory)
     history = history_of(directory, over)
     results: dict[tuple[str, str], Result] = {}

@@ -32,9 +32,6 @@ class User:
         """Return a line of input, or "" if there is none."""
         return self.call.surface.ask(f"{prompt} ", flag=FILE).strip() if self.can_answer else ""
 
-    def confirms(self, question: str) -> bool:
-        return self.ask(f"{question} [y/N]").lower() in ("y", "yes")
-
     def choose(self, question: str, options: Sequence[str]) -> str | None:
         """Return the option that is named or numbered, or None for an empty answer."""
         if not (self.can_answer and options):
