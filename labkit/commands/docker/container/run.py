@@ -257,14 +257,13 @@ def _stream_session(
 
 
 def _attach_to(
-    call: Call, container: str, body: dict[str, Any], detach_keys: str, *, logs: bool = False
+    call: Call, container: str, body: dict[str, Any], detach_keys: str
 ) -> HijackedStream:
     query = {
         "stream": True,
         "stdin": body["AttachStdin"],
         "stdout": body["AttachStdout"],
         "stderr": body["AttachStderr"],
-        "logs": logs,
         "detachKeys": detach_keys or None,
     }
     try:

@@ -48,7 +48,7 @@ def id_resolver(call: Call) -> Find:
     return find
 
 
-def for_each_operand(call: Call, act: Callable[[str], Any], said: str = "{}") -> None:
+def for_each_operand(call: Call, act: Callable[[str], Any]) -> None:
     """Call `act` on each operand and print a line for each success; raise all failures at
     the end.
     """
@@ -59,6 +59,6 @@ def for_each_operand(call: Call, act: Callable[[str], Any], said: str = "{}") ->
         except LabkitError as error:
             failures.append(getattr(error, "sentence", error.message))
             continue
-        call.surface.out(said.format(name) + "\n")
+        call.surface.out(f"{name}\n")
     if failures:
         raise CommandError("\n".join(failures))
