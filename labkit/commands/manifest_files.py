@@ -14,9 +14,15 @@ from labkit.base.files.trees import paths_below
 from labkit.base.files.yaml_loader import load_documents
 from labkit.base.types import JsonDict
 
+KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 _EXTENSIONS = (".json", ".yaml", ".yml")
 _METADATA_TYPES = {"name": str, "namespace": str, "labels": dict, "annotations": dict}
 _TYPE_NAMES = {dict: "a map", list: "a list", str: "a string", bool: "a boolean"}
+
+
+def is_kustomization(directory: Path) -> bool:
+    """Return whether a directory has a file that Kustomize builds."""
+    return any((directory / name).is_file() for name in KUSTOMIZATIONS)
 
 
 def read_path(path: Path, name: str, *, is_recursive: bool = False) -> Iterator[tuple[str, bytes]]:

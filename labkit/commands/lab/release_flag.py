@@ -12,7 +12,7 @@ from labkit.base.lab.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.client.kustomize import build
 from labkit.client.targets.disturbances.versions import Version
-from labkit.commands.manifest_files import objects_in, read_path, read_yaml
+from labkit.commands.manifest_files import is_kustomization, objects_in, read_path, read_yaml
 from labkit.commands.surface import Surface
 
 _HINT = "write --release shop:1,shop:2 for images, or --release old/,new/ for manifests"
@@ -74,7 +74,7 @@ def _objects_at(path: Path, paths: LabPaths, surface: Surface) -> Iterator[JsonD
             f"--release: {path} is a chart, whose manifests depend on its values",
             hint="write them to a file with `helm template`, and name that",
         )
-    if any(path.glob("kustomization.y*ml")):
+    if is_kustomization(path):
         sources = [(str(path), build(str(path), cwd=Path.cwd(), paths=paths, warn=surface.err))]
     else:
         sources = list(read_path(path, str(path)))

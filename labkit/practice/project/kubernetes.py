@@ -20,6 +20,7 @@ from labkit.base.types import JsonDict
 from labkit.client.kustomize import build_confined
 from labkit.client.selection import Selection
 from labkit.commands.lab import gateway
+from labkit.commands.manifest_files import is_kustomization
 from labkit.lessons.checks.state.commands import recording
 from labkit.lessons.checks.state.engine_view import Container, ExecResult
 from labkit.lessons.checks.state.errors import CannotJudge
@@ -82,7 +83,7 @@ class KubeTrial(Trial):
         return re.sub("[_.]", "-", self.app.image)
 
     def is_kustomization(self, path: str) -> bool:
-        return any((self.directory / path / name).is_file() for name in manifests.KUSTOMIZATIONS)
+        return is_kustomization(self.directory / path)
 
     def helm_line(self, command: str, *options: str) -> str:
         """Return the arguments of a Helm command on the project's chart."""

@@ -14,7 +14,6 @@ from labkit.commands.manifest_files import read_yaml
 from labkit.practice.project.runner import Unmet, require
 
 SUFFIXES = (".yaml", ".yml", ".json")
-KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet")
 
 

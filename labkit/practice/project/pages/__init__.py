@@ -19,9 +19,10 @@ from typing import Literal
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from labkit.base.output.sanitize import for_terminal
+from labkit.commands.manifest_files import is_kustomization
 from labkit.load.application import Application, Build, read_application
 from labkit.practice.project.compose import compose_file
-from labkit.practice.project.manifests import KUSTOMIZATIONS, SUFFIXES
+from labkit.practice.project.manifests import SUFFIXES
 from labkit.records.course.course_config import POLL_STARTER
 from labkit.records.course.course_directory import builtin_course
 
@@ -97,10 +98,6 @@ def _names(application: Application) -> dict[str, object]:
 
 def _commands(application: Application, directory: Path) -> dict[str, object]:
     """Return the lines, and the beginnings of lines, that build and deploy a project."""
-
-    def is_kustomized(path: str) -> bool:
-        return any((directory / path / name).is_file() for name in KUSTOMIZATIONS)
-
     is_poll, first = application.requirements == "poll", application.manifests[0]
     release = re.sub("[_.]", "-", application.image)
     release_namespace = application.namespace or release
@@ -115,14 +112,14 @@ def _commands(application: Application, directory: Path) -> dict[str, object]:
     option = ["-n", namespace] if namespace else []
     applies = [["kubectl", "create", "namespace", namespace]] if namespace else []
     for path in application.manifests:
-        flag = "-k" if is_kustomized(path) else "-f"
+        flag = "-k" if is_kustomization(directory / path) else "-f"
         applies.append(["kubectl", *option, "apply", flag, path])
     needs_draft = not (has_manifests or uses_chart or PurePosixPath(first).suffix in SUFFIXES)
     return {
         "builds": [_build_line(*item) for item in application.builds.items()],
         "has_compose": bool(application.compose or compose_file(directory)),
         "compose": ["docker", "compose", *_each("-f", application.compose)],
-        "is_kustomized": not is_poll and is_kustomized(first) and not has_chart,
+        "is_kustomized": not is_poll and is_kustomization(directory / first) and not has_chart,
         "draft": f"{first}/{application.service}" if needs_draft else "",
         "applies": [helm] if uses_chart else applies,
         "kubectl": ["kubectl", *option],

@@ -12,6 +12,7 @@ from pathlib import Path
 from labkit.base.errors import LabkitError
 from labkit.base.files.text_files import read_text
 from labkit.base.types import JsonDict
+from labkit.commands.manifest_files import KUSTOMIZATIONS
 from labkit.load.application import parse_application
 from labkit.practice.project import manifests
 from labkit.practice.project.kubernetes import KubeTrial
@@ -62,7 +63,7 @@ def _choose(
 
 def _deployments(directory: Path, paths: Sequence[Path]) -> list[list[str]]:
     """Return each set of paths that deploys the application."""
-    kustomizations = [path for path in paths if path.name in manifests.KUSTOMIZATIONS]
+    kustomizations = [path for path in paths if path.name in KUSTOMIZATIONS]
     included: set[str] = set()
     for path in kustomizations:
         with suppress(LabkitError, OSError):

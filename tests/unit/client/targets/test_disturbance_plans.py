@@ -129,6 +129,14 @@ def test_only_the_second_versions_jobs_run(release):
     assert release("new")[0] is None
 
 
+@pytest.mark.parametrize("name", ["kustomization.yaml", "kustomization.yml", "Kustomization"])
+def test_a_kustomization_is_built_under_each_of_its_names(release, tmp_path, monkeypatch, name):
+    built = b"kind: Deployment\nmetadata: {name: built}"
+    monkeypatch.setattr("labkit.commands.lab.release_flag.build", lambda *_, **__: built)
+    (tmp_path / "new" / name).write_text("resources: [job.yml]")
+    assert [obj["metadata"]["name"] for obj in release("new")[1].objects] == ["built"]
+
+
 @pytest.mark.parametrize(
     "value",
     ["", "a:1,a:2,a:3", "a:1,", "a:1,a:1", "shop", "old,a:1", "chart", "empty", "bad", "A B:1"],
