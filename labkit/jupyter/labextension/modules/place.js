@@ -2,6 +2,7 @@
 
 /** @import { Course } from "./course.js" */
 
+import { isVerdict } from "./elements.js";
 import { parseWritefile } from "./languages.js";
 import { isRunKey } from "./question.js";
 
@@ -194,6 +195,8 @@ async function scrollBack(panel) {
   if (!widgets[index].node.offsetHeight) await panel.content.scrollToItem(index).catch(() => {});
   widgets[index].node.scrollIntoView({ block: "nearest" });
   const isNearTask = (other) => Math.abs(widgets.indexOf(task) - other) <= 1;
+  const isDone = task?.model.outputs.toJSON().some((output) => isVerdict(output, "met"));
+  if (isDone && widgets.indexOf(task) < activeCellIndex) return; // its text would push the cursor out of sight
   if (task && [index, activeCellIndex].some(isNearTask)) revealTask(panel, task);
 }
 
