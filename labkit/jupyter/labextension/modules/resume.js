@@ -5,6 +5,7 @@ import { withLastPicture } from "./pictures.js";
 const WIDGET = "application/vnd.jupyter.widget-view+json";
 const OLD_VIEW =
   "> **This view is old.** It is a picture of what it last showed. Run the cell again to see the lab as it is now.";
+const NOT_FOUND = "Error displaying widget: model not found";
 const PART = /labkit\.(?:learn|part)\(["']\d\d\.\d+["']\)/;
 const LOST_STATE = /magic (function )?`%+\w+` not found|NameError/;
 
@@ -28,6 +29,21 @@ async function showSavedViews(panel) {
     outputs.clear();
     for (const output of values.flatMap((value) => (isStale(value) ? asSaved(value) : value))) outputs.add(output);
   }
+}
+
+// ipywidgets looks for a model for two seconds. If the model arrives just then, as it may on a slow machine after a
+// reload, the output says "model not found" for good. A second try finds it.
+function retryLateModels(rendermime) {
+  const probe = rendermime.createRenderer(WIDGET);
+  const renderers = Object.getPrototypeOf(probe);
+  probe.dispose();
+  const { renderModel } = renderers;
+  renderers.renderModel = async function (model) {
+    await renderModel.call(this, model);
+    if (this.node.textContent !== NOT_FOUND) return;
+    this.removeClass("jupyter-widgets");
+    await renderModel.call(this, model);
+  };
 }
 
 // The note is an output, so it is saved with the picture and goes when the cell runs.
@@ -63,6 +79,10 @@ export async function makePlugin(loadShared) {
     autoStart: true,
     requires: [INotebookTracker],
     activate(app, tracker) {
+      tracker.widgetAdded.connect(function once(_, { content: { rendermime } }) {
+        tracker.widgetAdded.disconnect(once);
+        if (rendermime.getFactory(WIDGET)) retryLateModels(rendermime);
+      });
       tracker.widgetAdded.connect(async (_, panel) => {
         await Promise.all([panel.context.ready, panel.sessionContext.ready]);
         let hasRestarted = false;
