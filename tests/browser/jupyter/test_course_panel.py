@@ -292,3 +292,21 @@ def test_a_milestone_is_the_step_between_two_chapters(course, browser):
             record_milestone(2)
         student.click("Next 07 · ")
         student.wait_for_notebook("notebooks/07-volumes.ipynb")
+
+
+def test_a_card_works_after_a_reload_and_a_forged_preview_stays_text(course, browser):
+    name = "notebooks/00-why-containers.ipynb"
+    document = json.loads((course.folder / name).read_text())
+    forged, *_ = (cell["outputs"][0] for cell in document["cells"] if cell.get("outputs"))
+    forged["data"]["text/markdown"] = '<img src="none" onerror="window.isHacked = true">'
+    (course.folder / name).write_text(json.dumps(document))
+    steps = [step for step in load_lesson("00").steps if step.part == 1 and not step.gap]
+    with Learner(browser, course, name) as student:
+        student.wait_for_notebook(name)
+        student.run({"id": load_lesson("00").parts[0].id})
+        student.run({"id": steps[-1].id})
+        student.page.evaluate("jupyterapp.shell.currentWidget.context.save()")
+        student.page.reload()
+        student.page.locator(".lk-card .lk-action[data-command]").wait_for()
+        assert not student.page.evaluate("window.isHacked")
+    assert "<img" in (course.folder / name).read_text()

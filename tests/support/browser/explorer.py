@@ -40,6 +40,8 @@ MOVES = 8
 DOCKS = re.compile(r"^%lab view .*--dock.*", re.MULTILINE)
 VIEW = "section.lkv:visible"
 WINDOWS = [LAPTOP, {"width": 1366, "height": 700}, {"width": 1600, "height": 800}]
+SLOW_MODULE = "[anywidget] Failed to initialize model."
+"""anywidget's complaint after two seconds. The view works all the same: see test_widgets.py."""
 
 CELL = f"{PANEL}.content.widgets.find(({{model}}) => model.id === id)"
 IS_IDLE = f"""() => {PANEL}.sessionContext.session?.kernel.status === 'idle'
@@ -402,7 +404,12 @@ class Explorer:
         for button in self.page.locator(".lkp-result:visible .lk-action").all():
             self.expect_in_sight(button)
         while self.learner.problems:
-            self.report("a script has failed", self.learner.problems.pop())
+            if (problem := self.learner.problems.pop()) != SLOW_MODULE:
+                self.report("a script has failed", problem)
+        dead_buttons = self.page.locator(".jp-Notebook:visible .lk-action:not([data-command])")
+        self.expect("a card's button has lost its command", lambda: not dead_buttons.count())
+        error = self.page.locator(".lk-dock").get_by_text("model not found")
+        self.expect("a docked view shows an error", lambda: not error.count())
         self.inspect_dock()
         self.expect_none("a picture is cut off", screen.cut_pictures)
         self.expect_none("a result has no room", screen.cramped_result)

@@ -3,6 +3,7 @@
 import { DeletedCells } from "./deleted.js";
 import { isVerdict, loadStyles } from "./elements.js";
 import { MARKS_ARRIVED, marksOf } from "./place.js";
+import { trustPreview } from "./previews.js";
 import { connect } from "./requests.js";
 import { chooseByNumber, foldQuestion, isPlainKey, nearestQuestion, showQuestion } from "./question.js";
 import { foldStep } from "./view_steps.js";
@@ -11,6 +12,8 @@ const BLANK = "____";
 const QUESTION = /^%%(ask|why)/;
 const SIGNPOST = "labkit-skip-"; // as in lessons/outline/navigation.py
 const RESTORE = "labkit:restore-cell";
+
+const isQuestion = ({ model }) => model.type === "code" && QUESTION.test(model.sharedModel.source);
 
 function protectText(cell) {
   cell.syncEditable = false; // the file is not changed
@@ -109,7 +112,7 @@ function presentCells(panel, lesson, request) {
       if (id.startsWith(SIGNPOST)) cell.addClass("lk-signpost");
     } else if (lesson?.view_steps.includes(id) && chapterTexts.get(id) === sharedModel.source) {
       foldStep(cell);
-    } else if (type === "code" && question && QUESTION.test(sharedModel.source) && !cell.hasClass("lk-asks")) {
+    } else if (question && isQuestion(cell) && !cell.hasClass("lk-asks")) {
       showQuestion(cell, question, (choice) => request("cells/prediction", panel.context.path, { id, choice }));
       if (!question.chosen) (question.verdicts ? foldUntilEvidence : foldUntilReached)(cell, notebook);
     }
@@ -151,6 +154,9 @@ export async function makePlugin(loadShared) {
     presentCells(panel, lesson, request);
     if (!lesson) return;
     marksOf.set(panel, lesson);
+    panel.context.saveState.connect((_, state) => {
+      if (state === "started") panel.content.widgets.filter(isQuestion).forEach(trustPreview);
+    });
     panel.content.node.dispatchEvent(new Event(MARKS_ARRIVED));
     panel.content.node.addEventListener("keydown", (event) => onCommandKey(panel.content, lesson, event), true);
     panel.content.node.addEventListener("click", (event) => onEditorClick(panel.content, event));
