@@ -234,6 +234,5 @@ def shrinking_grader_store(paths: LabPaths) -> Iterator[None]:
     try:
         yield
     finally:
-        paths = paths
         with suppress(LabkitError, OSError), _unused(grader_store(paths)):  # it only costs space
             run_action(paths, "shrink-grader")

@@ -103,7 +103,6 @@ def _file_items(paths: LabPaths) -> _Items:
 
 
 def _lab_items(paths: LabPaths) -> _Items:
-    paths = paths
     if not any(volume_trash_path(paths).glob("*")) and not (paths.home / DISK).exists():
         return {}
     ensure_daemon(paths)
@@ -133,7 +132,6 @@ def _list(items: _Items, surface: Surface, program: str, paths: LabPaths) -> Non
         surface.out(f"To get an item back: {program} restore ID\n{_LIMITS}\n")
     else:
         surface.out("The trash is empty.\n")
-    paths = paths
     if paths.home != paths.own.home and any(volume_trash_path(paths.own).glob("*")):
         surface.out("Your own lab has trashed volumes: run `%lab trash` in the playground.\n")
     if any(volume_trash_path(paths.separate).glob("*")):
