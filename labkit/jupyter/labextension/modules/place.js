@@ -195,7 +195,7 @@ async function scrollBack(panel) {
   if (!widgets[index].node.offsetHeight) await panel.content.scrollToItem(index).catch(() => {});
   widgets[index].node.scrollIntoView({ block: "nearest" });
   const isNearTask = (other) => Math.abs(widgets.indexOf(task) - other) <= 1;
-  const isDone = task?.model.outputs.toJSON().some((output) => isVerdict(output, "met"));
+  const isDone = task?.model.executionCount && !task.model.outputs.toJSON().some((out) => isVerdict(out, "unmet"));
   if (isDone && widgets.indexOf(task) < activeCellIndex) return; // its text would push the cursor out of sight
   if (task && [index, activeCellIndex].some(isNearTask)) revealTask(panel, task);
 }
