@@ -12,7 +12,13 @@ LESSON_BUTTONS = ("Check", "Hint", "Terminal", "Editor", "Start again")
 """Any chapter's text, card or hint may name these."""
 _NAMED = re.compile(r"(?:[Pp]ress|[Cc]lick) \*\*([A-Z][^*]*)\*\*")
 
-_CURSOR = f"""() => {{
+# A ResizeObserver is called just before a frame is painted. Between two frames, a script may meet a
+# layout that no learner sees.
+_CURSOR = f"""async () => {{
+  await new Promise((resolve) => {{
+    const observer = new ResizeObserver(() => resolve(observer.disconnect()));
+    observer.observe(document.body);
+  }});
   const {{ activeCell, activeCellIndex, outerNode }} = {PANEL}.content;
   const [cell, frame] = [activeCell.node, outerNode].map((node) => node.getBoundingClientRect());
   const shown = Math.min(cell.bottom, frame.bottom) - Math.max(cell.top, frame.top);
