@@ -62,8 +62,9 @@ def _read_objects(word: str, paths: LabPaths, surface: Surface) -> list[JsonDict
             hint=_HINT,
         )
     objects = list(_objects_at(path, paths, surface))
-    if not objects or not all(obj.get("metadata", {}).get("name") for obj in objects):
-        problem = "an object without a name" if objects else "no Kubernetes manifest"
+    is_complete = all(obj.get("kind") and obj.get("metadata", {}).get("name") for obj in objects)
+    if not objects or not is_complete:
+        problem = "an object without a name or a kind" if objects else "no Kubernetes manifest"
         raise InvalidParameter(f"--release: {word} has {problem}", hint=_HINT)
     return objects
 
