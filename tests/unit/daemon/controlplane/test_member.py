@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
 import shutil
 import socket
@@ -17,6 +18,7 @@ from labkit.cluster.raft.errors import NotLeader
 from labkit.cluster.raft.types import SnapshotData
 from labkit.cluster.store import Batch, Op
 from labkit.cluster.store import Group as Writes
+from labkit.cluster.store.errors import OutcomeUnknown
 from labkit.cluster.store.state_machine import Machine
 from labkit.daemon.controlplane.members.member import Member
 from tests.unit.daemon.controlplane.member_group import Group, until
@@ -66,8 +68,10 @@ async def test_acknowledged_writes_survive_a_crash_of_all_members(trio: Group) -
     await asyncio.gather(*tasks)
     for member in trio.members.values():
         await member.start()
-    next_leader = await trio.leader()
-    values = set(await read(next_leader, "k/"))
+    values = None
+    while values is None:
+        with contextlib.suppress(OutcomeUnknown):  # on a busy machine, another election follows
+            values = set(await read(await trio.leader(), "k/"))
     assert {b"%d" % number for number in acknowledged} <= values
     assert len(acknowledged) >= 100
 
