@@ -50,6 +50,11 @@ from labkit.lessons.checks.upgrade import upgrade_settings
 from labkit.records.course.course_config import Course
 from labkit.records.course.course_directory import SOURCE, course_files
 from labkit.records.course.course_location import course_exercises, named_exercise
+from labkit.records.course.distinctive_texts import (
+    DISTINCTIVE_LENGTH,
+    distinctive_cells,
+    distinctive_texts,
+)
 from labkit.records.course.editions import Editions, Handout, read_handouts
 from labkit.records.course.exercise_settings import read_exercise_settings
 from labkit.records.course.exercise_source import (
@@ -70,7 +75,6 @@ from labkit.records.course.notebook_file import (
 )
 
 # The minimum length of a distinctive cell, and the share of such cells that must match.
-_DISTINCTIVE_LENGTH = 20
 _MIN_MATCH_RATIO = 0.3
 
 _NAMES = (list, 'a list of texts, such as ["a", "b"]')
@@ -420,7 +424,7 @@ class Exercise:
         """Return the cells of the closest edition that no other exercise or chapter has."""
         return [
             cell
-            for cell in _distinctive_cells(self.editions(submitted)[0])
+            for cell in distinctive_cells(self.editions(submitted)[0])
             if cell.normal not in self._neighbours and cell.normal not in self._chapter
         ]
 
@@ -466,18 +470,12 @@ class Exercise:
     @cached_property
     def _neighbours(self) -> frozenset[str]:
         """Return the cell texts of other exercises, in sibling directories and in the course."""
-        handouts = [handout for root in self._roots for handout in read_handouts(root)]
-        notebooks = [handout.notebook for handout in handouts if handout.exercise != self.name]
-        for checks in (path for root in self._roots for path in root.glob("*/checks.py")):
-            name = checks.parent.name
-            if name != self.name:
-                with suppress(InvalidParameter):  # it may lack its notebook while it is written
-                    notebooks.append(read_exercise_notebook(checks.parent))
-        return frozenset(cell.normal for book in notebooks for cell in _distinctive_cells(book))
+        texts = (item for root in self._roots for item in distinctive_texts(root))
+        return frozenset(text for name, text in texts if name != self.name)
 
     def _is_chapter(self, submitted: Notebook) -> bool:
         """Return whether `submitted` is the chapter of the same name, in source or learner form."""
-        texts = [cell.normal for cell in submitted.cells if len(cell.normal) > _DISTINCTIVE_LENGTH]
+        texts = [cell.normal for cell in submitted.cells if len(cell.normal) > DISTINCTIVE_LENGTH]
         matching = sum(text in self._chapter for text in texts)
         return bool(matching) and matching >= _MIN_MATCH_RATIO * len(texts)
 
@@ -504,12 +502,3 @@ class Exercise:
 def lines_digest(data: bytes) -> str:
     """Return a digest of a file that does not depend on its line ends."""
     return hashlib.sha256(b"\n".join(data.splitlines())).hexdigest()
-
-
-def _distinctive_cells(notebook: Notebook) -> list[Cell]:
-    """Return the non-solution cells that are long enough to identify a notebook."""
-    return [
-        cell
-        for cell in notebook.cells
-        if not cell.solution and len(cell.normal) > _DISTINCTIVE_LENGTH
-    ]

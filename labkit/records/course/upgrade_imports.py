@@ -47,6 +47,8 @@ FORMER_SOLUTION_PACKAGES = r"notebook\W+(?:import\W+)?(?:drills|project|grading)
 
 def upgrade_imports(source: str) -> str:
     """Return Python code or a cell with today's imports. Every line keeps its number."""
+    if "from labkit" not in source and "Runner(" not in source:  # as in nearly every line
+        return source
     for old, new in (*_UP_TO_0_7, *_UP_TO_0_10):
         source = _replace(source, old, new)
     repair = r"from labkit.solutions import repair_assignment; repair_assignment(\1)"
