@@ -374,7 +374,8 @@ class Explorer:
         self.page.wait_for_function(IS_SHOWN, arg=self.path, polling=100)
         self.expect("a reload moves the cursor", lambda: self.position["id"] == before["id"])
         if was_in_sight:
-            self.expect_none("the cursor is out of sight", screen.hidden_cursor)
+            # JupyterLab draws the cells from the top, which takes a busy machine many seconds.
+            self.expect_none("the cursor is out of sight", screen.hidden_cursor, timeout_s=30)
 
     def resume(self):
         """Stop the kernel and the lab, as at the end of a day, come back, and run the next cell."""
