@@ -33,7 +33,7 @@ from tests.support.releases import LAST_RELEASE, RELEASES, since
 
 from .conftest import ROOT, clients, over_unix_sockets
 
-pytestmark = pytest.mark.clean_home
+pytestmark = [pytest.mark.clean_home, pytest.mark.release]
 
 # It runs on the release's own code, under the names that all releases have.
 FINISH_COURSE = """

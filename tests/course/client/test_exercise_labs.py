@@ -26,7 +26,7 @@ from tests.course.conftest import ROOT, need_images, objects, over_unix_sockets,
 from tests.support.learners.imperfect_learner import fill_in, open_notebook
 from tests.support.seed import with_copy_seed
 
-pytestmark = pytest.mark.namespaces
+pytestmark = [pytest.mark.namespaces, pytest.mark.release]
 EXERCISE = "exercises/07-volumes"
 
 

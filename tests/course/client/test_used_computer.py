@@ -13,7 +13,7 @@ from labkit.records.course.editions import read_handouts
 from tests.course.conftest import ROOT
 from tests.support.learners.kernel import Kernel
 
-pytestmark = [pytest.mark.namespaces, pytest.mark.usefixtures("lab")]
+pytestmark = [pytest.mark.release, pytest.mark.namespaces, pytest.mark.usefixtures("lab")]
 BEGIN = "%load_ext labkit\n%lab begin 98-test"
 OTHER_CLIENTS = """
 import docker, kubernetes

@@ -11,7 +11,7 @@ from labkit.records.course.notebook_file import notebook_cell, notebook_text
 from tests.support.learners.kernel import Kernel
 from tests.support.seed import with_copy_seed
 
-pytestmark = pytest.mark.namespaces
+pytestmark = [pytest.mark.namespaces, pytest.mark.release]
 
 CHECKS = """
 from labkit.checks import check

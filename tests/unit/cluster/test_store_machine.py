@@ -18,7 +18,7 @@ from labkit.cluster.store import (
 )
 from labkit.cluster.store.sessions import Sessions
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 
 def write(machine, key, value=b"", based_on=None, client="", number=0):

@@ -21,7 +21,7 @@ from tests.support.fake_lab import FakeLab, Response
 from tests.unit.commands.compose.compose_engine import OPERANDS, add_project
 from tests.unit.commands.kubectl.kubectl_kit import WRITING, Sandbox, api_server
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 REAL_CLUSTER = os.environ.get("LABKIT_TEST_KUBECONFIG")
 VALID = {"": "client", "=client": "client", "=true": "client", "=server": "server"}

@@ -19,7 +19,7 @@ from tests.unit.commands.compose.compose_engine import OPERANDS, add_project
 from tests.unit.commands.fake_engine import ALPINE, attached, world
 from tests.unit.commands.kubectl.kubectl_kit import WRITING, Sandbox, api_server
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 WRONG = "no such=value:"
 BY_KIND = {

@@ -77,11 +77,12 @@ def test_work_on_an_earlier_edition_is_graded_unchanged(tmp_path, name):
 @pytest.mark.parametrize(
     "name", sorted(p.parent.name for p in course_files().glob("exercises/*/checks.py"))
 )
-@pytest.mark.long
 @pytest.mark.parametrize(
     "release",
     [
-        pytest.param(commit, marks=[] if commit == LAST_RELEASE else [pytest.mark.slow])
+        pytest.param(
+            commit, marks=pytest.mark.release if commit == LAST_RELEASE else pytest.mark.slow
+        )
         for commit in since("0.2.0")
     ],
 )

@@ -16,7 +16,12 @@ import pytest
 from tests.lab.conftest import private_lab
 from tests.support.learners.kernel import Kernel
 
-pytestmark = [pytest.mark.namespaces, pytest.mark.busybox, pytest.mark.clean_home]
+pytestmark = [
+    pytest.mark.release,
+    pytest.mark.namespaces,
+    pytest.mark.busybox,
+    pytest.mark.clean_home,
+]
 
 SERVE = "echo ok > /tmp/index.html; exec httpd -f -h /tmp -p"
 SECRET = "hunter2"

@@ -24,7 +24,8 @@ OTHERS = [
 @pytest.mark.namespaces
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize(
-    ("name", "seed"), [pytest.param(*SAMPLE, marks=pytest.mark.root, id="sample"), *OTHERS]
+    ("name", "seed"),
+    [pytest.param(*SAMPLE, marks=[pytest.mark.root, pytest.mark.release], id="sample"), *OTHERS],
 )
 def test_a_careless_student_keeps_the_mark_of_check(name, seed, tmp_path, monkeypatch):
     monkeypatch.setenv("LABKIT_LESSON_LABS", "on")

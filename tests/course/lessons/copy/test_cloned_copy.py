@@ -10,7 +10,7 @@ from labkit.cli import main
 from labkit.lessons.copy.copy_seed import stored_seed
 from labkit.records.course.notebook_file import read_notebook
 
-pytestmark = [pytest.mark.namespaces, pytest.mark.usefixtures("lab")]
+pytestmark = [pytest.mark.release, pytest.mark.namespaces, pytest.mark.usefixtures("lab")]
 NAME = "02-running-containers"
 
 

@@ -18,6 +18,7 @@ from labkit.daemon.kube.controlplane.process import _open_local_store
 from tests.lab.conftest import private_lab
 
 pytestmark = [
+    pytest.mark.release,
     pytest.mark.root,
     pytest.mark.skipif(shutil.which("kubectl") is None, reason="needs kubectl"),
 ]

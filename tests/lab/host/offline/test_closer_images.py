@@ -10,6 +10,7 @@ from tests.support.online.images import FROM_PACKAGES, LOCK, PUBLISHED, ROOT, ma
 from tests.support.online.internet import mock_internet
 
 pytestmark = [
+    pytest.mark.release,
     pytest.mark.root,
     pytest.mark.namespaces,
     pytest.mark.mounted_root,

@@ -17,6 +17,7 @@ from tests.support.online.internet import mock_internet
 from tests.support.online.servers import SERVER_ADDRESS
 
 pytestmark = [
+    pytest.mark.release,
     pytest.mark.root,
     pytest.mark.namespaces,
     pytest.mark.mounted_root,

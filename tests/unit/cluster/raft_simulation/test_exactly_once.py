@@ -11,7 +11,7 @@ from labkit.cluster.raft_simulation.cluster import Settings
 from labkit.cluster.raft_simulation.faults import Faults
 from labkit.cluster.raft_simulation.store import Answer, StoreCluster, StoreServer, put
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 MS = 1_000_000
 

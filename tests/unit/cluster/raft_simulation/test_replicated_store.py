@@ -13,7 +13,7 @@ from labkit.cluster.raft_simulation.cluster import Settings
 from labkit.cluster.raft_simulation.store import StoreCluster, StoreServer, put, set_up
 from labkit.cluster.store import Batch, Group, Op, Page, Written
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 MS = 1_000_000
 

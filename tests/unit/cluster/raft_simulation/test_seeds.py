@@ -12,7 +12,7 @@ import pytest
 
 from labkit.cluster.raft_simulation.explore import PROFILES, explore
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 FIRST = int(os.environ.get("LABKIT_TEST_SEED", "0"))
 

@@ -27,7 +27,7 @@ from labkit.records.course.markup import source_of
 from labkit.records.course.notebook_file import read_document
 from tests.support.exercises import untouched
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 COURSE = """\
 id = "cs"

@@ -9,6 +9,8 @@ from labkit.instructor.authoring.course import cli
 from tests.unit.grading.conftest import classroom  # noqa: F401 - a fixture
 from tests.unit.instructor.authoring.test_corrections import publish, room  # noqa: F401
 
+pytestmark = pytest.mark.long
+
 OUT = Path("../out")
 
 

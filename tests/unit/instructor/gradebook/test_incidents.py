@@ -38,7 +38,7 @@ from tests.unit.instructor.gradebook.review.instructor import opened
 from tests.unit.instructor.gradebook.test_grade_sheets import MOODLE
 from tests.unit.instructor.gradebook.test_gradebook import rows
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 NAME = "07-volumes"
 DRAWN = {}

@@ -16,6 +16,8 @@ from labkit.instructor.gradebook.marks.history import history
 from tests.lab.grading import tiny
 from tests.unit.instructor.gradebook.review.instructor import opened
 
+pytestmark = pytest.mark.long
+
 FIVE, FOUR, THREE = (f"record('words', {words})" for words in (["cat", "dog"], ["cat"], []))
 WORKSHEET = (
     "Identifier,Full name,Status,Grade,Maximum grade,Last modified (submission)\n"

@@ -43,6 +43,8 @@ from labkit.instructor.gradebook.policy import LateRule
 from labkit.instructor.gradebook.record.record_file import RecordFile
 from tests.lab.grading import tiny
 
+pytestmark = pytest.mark.long
+
 STUDENTS = {"petrov": 4101, "av1234": 4102, "av5678": 4103}
 DUE = datetime(2026, 11, 3, 23, 59, 59, tzinfo=UTC)
 FILE_NAMES = (f"{tiny.NAME}.ipynb", "my answers.ipynb", f"{tiny.NAME} (1).ipynb")

@@ -20,6 +20,8 @@ from tests.unit.instructor.authoring.test_corrections import (
 )
 from tests.unit.instructor.authoring.test_own_course import change
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def copy(room, monkeypatch):  # noqa: F811

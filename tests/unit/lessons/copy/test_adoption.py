@@ -21,6 +21,8 @@ from tests.unit.lessons.copy.test_copy_seed import (  # noqa: F401
     work,
 )
 
+pytestmark = pytest.mark.long
+
 
 def clone(name):
     course("publish ../out")

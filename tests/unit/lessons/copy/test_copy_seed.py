@@ -16,6 +16,8 @@ from labkit.records.course.course_copy import MARK
 from labkit.records.course.notebook_file import read_notebook
 from labkit.records.course.seed_cell import DRAWN_SEEDS, with_seed
 
+pytestmark = pytest.mark.long
+
 FIRST, SECOND = "exercises/30-a/30-a.ipynb", "exercises/31-b/31-b.ipynb"
 KEY = "personal_seeds = true"
 

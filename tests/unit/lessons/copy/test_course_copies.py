@@ -14,7 +14,7 @@ from labkit.records.course.course_directory import course_files
 from labkit.records.course.files import chapter_document
 from labkit.records.course.markup import source_of
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 
 @pytest.fixture(autouse=True)

@@ -36,6 +36,7 @@ def test_no_two_kinds_share_a_name():
     assert sorted(declared) == sorted(INCIDENT_OF.keys() - FAULTS.keys())
 
 
+@pytest.mark.release
 @each_incident
 def test_a_class_gets_every_variant_and_hardly_two_equal_answers(name):
     offer = offer_of(name)
@@ -46,6 +47,7 @@ def test_a_class_gets_every_variant_and_hardly_two_equal_answers(name):
     assert most <= 5
 
 
+@pytest.mark.long
 @each_incident
 def test_only_the_lab_shows_the_evidence(name, lab_paths):
     call = SimpleNamespace(name="%lab drill", selection=Selection(lab_paths))

@@ -13,6 +13,8 @@ from labkit.practice.drills.incident import drill_of, evidence_of, own_drill
 from labkit.practice.drills.incident_setup import _earlier_variant
 from labkit.records.labs.incident_records import IncidentRecord, VariantRecord, save_incident
 
+pytestmark = pytest.mark.long
+
 RELEASED = json.loads(Path(__file__).with_name("variants-0.8.0.json").read_text())
 MOUNT_POINT = VariantRecord(1, "volumes-mount-point", drill_of("volumes", 1).seed)
 
