@@ -146,7 +146,7 @@ def test_buttons_answer_while_a_cell_runs_and_the_chapter_ends(course, browser):
         shell(student, "docker run -d --name second -p 5000 -v .:/app hello:1")
         student.click("Check")
         student.see("You have finished chapter 00")
-        student.button("Next 02").wait_for()
+        student.button("Next Milestone 1").wait_for()
         # The announcer lies outside #main, and keeps the earlier verdict for a while.
         assert not student.page.locator("#main").get_by_text("Not yet").count()
         student.picture("finished")
