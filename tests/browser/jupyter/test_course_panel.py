@@ -294,6 +294,7 @@ def test_a_milestone_is_the_step_between_two_chapters(course, browser):
         student.wait_for_notebook("notebooks/07-volumes.ipynb")
 
 
+@pytest.mark.release
 def test_a_card_works_after_a_reload_and_a_forged_preview_stays_text(course, browser):
     name = "notebooks/00-why-containers.ipynb"
     document = json.loads((course.folder / name).read_text())

@@ -60,21 +60,20 @@ def test_run_all_stops_at_the_first_gap(notebook, tmp_path):
 
 
 def test_a_view_whose_model_arrives_at_the_last_moment_is_shown(notebook, tmp_path):
-    cells = [code_cell(f"__import__('ipywidgets').Label('{word}')") for word in ("Early", "Late")]
+    cells = [code_cell("import ipywidgets\nipywidgets.Label('Here I am')")]
     page = open_cells(notebook, tmp_path, "late.ipynb", cells)
-    run_next = "window.jupyterapp.commands.execute('notebook:run-cell-and-select-next')"
-    page.page.evaluate(run_next)
-    output = page.page.locator(".jp-OutputArea .widget-label")
-    output.wait_for()
+    page.page.evaluate("window.jupyterapp.commands.execute('notebook:run-cell')")
+    labels = page.page.locator(".jp-OutputArea .widget-label")
+    labels.wait_for()
     page.page.evaluate(
         """async () => {
-          const [area] = jupyterapp.shell.currentWidget.content.widgets[0].outputArea.widgets;
-          const manager = await area.widgets[1]._manager.promise;
+          const { outputArea } = jupyterapp.shell.currentWidget.content.widgets[0];
+          const manager = await outputArea.widgets[0].widgets[1]._manager.promise;
           manager.get_model = () => {
             delete manager.get_model;
             return Promise.reject(new Error("widget model not found"));
           };
+          outputArea.model.add(outputArea.model.toJSON()[0]);
         }"""
     )
-    page.page.evaluate(run_next)
-    output.filter(has_text="Late").wait_for()
+    labels.nth(1).wait_for()
