@@ -4,6 +4,7 @@ Each case writes its files, runs a line, and looks for a text in the output.
 """
 
 import io
+import re
 import subprocess
 import sys
 import tarfile
@@ -11,6 +12,7 @@ from functools import partial
 
 import pytest
 
+from labkit.base.polling import wait_until
 from tests.lab.commands.test_input_limits import CONFIG_MAP, SERVICE, lab, succeed  # noqa: F401
 from tests.lab.conftest import private_lab
 
@@ -225,12 +227,31 @@ def test_a_compose_service_runs_200_containers(lab, tmp_path):  # noqa: F811
 
 @pytest.mark.slow
 @pytest.mark.alone
-@pytest.mark.timeout(1800)
-@pytest.mark.parametrize(
-    ("nodes", "tasks"), [("--hollow --workers 999", 5000), ("--workers 31", 32)], ids=str
-)
-def test_a_swarm_of_the_most_nodes_runs_its_tasks(tmp_path, nodes, tasks):
+def test_a_swarm_of_the_most_real_nodes_runs_its_tasks(tmp_path):
     with private_lab(LABKIT_OFFLINE="images") as own:
-        succeed(own, tmp_path, f"swarm up --managers 1 {nodes}")
-        succeed(own, tmp_path, f"swarm service create -q --replicas {tasks} busybox sleep 999")
-        assert f"{tasks}/{tasks}" in succeed(own, tmp_path, "swarm service ls")
+        succeed(own, tmp_path, "swarm up --managers 1 --workers 31")
+        succeed(own, tmp_path, "swarm service create -q --replicas 32 busybox sleep 999")
+        assert "32/32" in succeed(own, tmp_path, "swarm service ls")
+
+
+@pytest.mark.slow
+@pytest.mark.alone
+def test_one_command_creates_the_most_hollow_nodes(tmp_path):
+    with private_lab(LABKIT_OFFLINE="images") as own:
+        succeed(own, tmp_path, "swarm up --managers 1 --hollow --workers 999")
+        assert len(set(re.findall(r"worker-\d+", succeed(own, tmp_path, "nodes ls --all")))) == 999
+
+
+@pytest.mark.slow
+@pytest.mark.alone
+def test_a_service_has_the_most_tasks(tmp_path):
+    """They stay pending, because no machine for tests has room for so many containers."""
+    options = "-d --name many --replicas 5000 --constraint node.labels.absent==1"
+    with private_lab(LABKIT_OFFLINE="images") as own:
+        succeed(own, tmp_path, "swarm up --managers 1")
+        succeed(own, tmp_path, f"swarm service create {options} busybox sleep 999")
+
+        def count_tasks():
+            return len(succeed(own, tmp_path, "swarm service ps -q many").split())
+
+        assert wait_until(lambda: count_tasks() == 5000, 120, every_s=1)
