@@ -8,6 +8,7 @@ code is imported on first use, so that it costs a built-in cluster nothing.
 from __future__ import annotations
 
 import asyncio
+import gc
 import json
 import socket
 import time
@@ -543,6 +544,9 @@ class KubernetesManager:
             await asyncio.gather(*(self._nodes.all[name].stop() for name in names))
             for name in names:
                 await self._nodes.change(name, "stop")
+        # A stopped node leaves reference cycles that are old, so Python would collect them only
+        # after dozens of restarts, and the heap would keep the size that it had reached by then.
+        gc.collect()
 
     async def delete(self) -> None:
         """Remove the cluster, its stored state and its nodes."""

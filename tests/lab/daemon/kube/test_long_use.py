@@ -24,7 +24,7 @@ DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 SERVER = {
     "name": "web",
     "image": "busybox",
-    "command": ["httpd", "-f", "-p", "80", "-h", "/etc"],
+    "command": ["sh", "-c", "trap exit TERM; httpd -f -p 80 -h /etc & wait"],
     "readinessProbe": {"httpGet": {"port": 80, "path": "/hostname"}, "periodSeconds": 1},
 }
 TEMPLATE = {
