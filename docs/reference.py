@@ -1,7 +1,6 @@
-"""The generators of the manual's magics, tutorial and questions, the signatures and the hours.
+"""The generators of the manual's magics and questions, the signatures and the hours.
 
 python -m docs.reference > docs/magics.md
-python -m docs.reference tutorial > docs/tutorial.md
 python -m docs.reference questions > docs/questions.md
 python -m docs.reference milestones
 python -m docs.reference api docs/python-api.md
@@ -14,7 +13,6 @@ from __future__ import annotations
 
 import ast
 import inspect
-import json
 import re
 import sys
 import textwrap
@@ -29,6 +27,7 @@ _HEAD = """# Magics and commands
 
 A *magic* is a notebook command that begins with `%`. With `%%`, the rest of the cell is the command's input. `%load_ext labkit` defines labkit's magics,
 which act on your [lab](lesson-labs.md#labs-and-the-lab-host). <kbd>Tab</kbd> completes commands, flags and names, every command has `--help`, and `%docker?` shows an example.
+To see them at work, open the *tour* from the course panel and run it. It uses a separate lab, so it changes nothing of yours.
 """
 
 _CELLS = """
@@ -71,13 +70,6 @@ sum(image["size_bytes"] for image in images)
 | `%kubectl get`, `top` | `age_seconds`, `restarts_count`, `cpu_cores`, `memory_bytes` |
 
 The numbers are read from the displayed text, so they are rounded: `4.26MB` becomes 4260000. If the text has no number, the value is `None`.
-"""
-
-_TUTORIAL_HEAD = """
-<!-- Generated from labkit/lessons/copy/tour.ipynb by `python -m docs.reference tutorial`. -->
-
-This page is the notebook `tour.ipynb`. Run `make lab` in a clone of the repository ([other ways to start](../README.md#getting-started)),
-and open the tour from the course panel. Or paste each block into a cell of any notebook.
 """
 
 _MORE = """
@@ -128,19 +120,6 @@ def magics_page() -> str:
         _MORE,
     ]
     return "".join(sections)
-
-
-def tutorial_page() -> str:
-    """Return the text of docs/tutorial.md: the cells of the tour."""
-    tour = json.loads(
-        (Path(__file__).parents[1] / "labkit/lessons/copy/tour.ipynb").read_text("utf-8")
-    )
-    blocks = []
-    for cell in tour["cells"]:
-        source = "".join(cell["source"])
-        blocks.append(f"```ipython\n{source}\n```" if cell["cell_type"] == "code" else source)
-    title, _, body = "\n\n".join(blocks).partition("\n")
-    return f"{title}\n{_TUTORIAL_HEAD}{body}\n"
 
 
 def questions_page() -> str:
@@ -261,8 +240,6 @@ if __name__ == "__main__":
     match sys.argv[1:]:
         case []:
             print(magics_page(), end="")
-        case ["tutorial"]:
-            print(tutorial_page(), end="")
         case ["questions"]:
             print(questions_page(), end="")
         case ["milestones"]:

@@ -31,7 +31,6 @@
     - docs/applications.md
     - docs/application-reference.md
 - Explorers:
-    - docs/tutorial.md
     - docs/magics.md
     - docs/views.md
     - docs/networking.md

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from docs.reference import magics_page, questions_page, tutorial_page, with_hours, with_signatures
+from docs.reference import magics_page, questions_page, with_hours, with_signatures
 from labkit.base.lab.daemon_config import KEYS
 from labkit.base.manual import manual_page
 from labkit.cli import COMMANDS
@@ -32,11 +32,6 @@ def test_the_magics_page_matches_the_generated_reference() -> None:
 def test_the_questions_are_those_of_the_chapters() -> None:
     """To update the page: `python -m docs.reference questions > docs/questions.md`."""
     assert (ROOT / "docs/questions.md").read_text(encoding="utf-8") == questions_page()
-
-
-def test_the_tutorial_is_the_tour() -> None:
-    """To update the page: `python -m docs.reference tutorial > docs/tutorial.md`."""
-    assert (ROOT / "docs/tutorial.md").read_text(encoding="utf-8") == tutorial_page()
 
 
 @pytest.mark.parametrize(
