@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-__version__ = "0.11.0"
+__version__ = "0.12.0"
 
 DOCKER_VERSION = "28.2.2"
 """The Docker release that the engine and the client report."""
