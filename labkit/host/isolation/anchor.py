@@ -13,9 +13,9 @@ import os
 import signal
 import socket
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import IO, TYPE_CHECKING
+from typing import TYPE_CHECKING
 
 from labkit.base.errors import SystemFailure, Unavailable
 from labkit.base.lab.paths import LabPaths
@@ -291,7 +291,8 @@ def host_command(
 ) -> tuple[list[str], tuple[int, ...]]:
     """Return the command that runs `argv` on the lab host, and the descriptors to pass to it.
 
-    The caller closes the descriptors after spawning the command. Raises Unavailable if the lab host
+    The caller closes the descriptors after spawning the command. As in a shell, its exit status is
+    127 if `argv` is not found, and 126 if it is not executable. Raises Unavailable if the lab host
     is not running.
     """
     try:
@@ -304,34 +305,3 @@ def host_command(
     flags = str(host_namespace_flags(host))
     command = [str(shim_path()), "anchor", "enter", str(pidfd), flags, cwd, *argv]
     return command, (pidfd,)
-
-
-def run_on_host(
-    host: HostNamespaces,
-    argv: Sequence[str],
-    *,
-    env: Mapping[str, str] | None = None,
-    cwd: str = "/",
-    stdin: int | IO[bytes] | None = None,
-    stdout: int | IO[bytes] | None = None,
-    stderr: int | IO[bytes] | None = None,
-) -> subprocess.Popen[bytes]:
-    """Start a command on the lab host (`%%host`) in a new session.
-
-    As in a shell, exit status 127 means that the command was not found, and 126 that it is not
-    executable.
-    """
-    command, fds = host_command(host, argv, cwd=cwd)
-    try:
-        return subprocess.Popen(
-            command,
-            env=None if env is None else dict(env),
-            stdin=stdin,
-            stdout=stdout,
-            stderr=stderr,
-            pass_fds=fds,
-            start_new_session=True,
-        )
-    finally:
-        for fd in fds:
-            os.close(fd)

@@ -1,4 +1,4 @@
-"""Run a command as root on an ordinary user's lab host: `python tests/tools/vm/in_lab.py COMMAND…`.
+"""Run a command as root on an ordinary user's lab host: `python -m tests.tools.vm.in_lab COMMAND…`.
 
 Most people have no root: their containers are started by a daemon that is root of a user namespace
 and no more, in a scope that systemd delegated to it. Here tests that need root stand in its place.
@@ -12,10 +12,11 @@ import tempfile
 from pathlib import Path
 
 from labkit.base.lab.paths import LabPaths
-from labkit.host.isolation.anchor import run_on_host, start_anchor, stop_anchor
+from labkit.host.isolation.anchor import start_anchor, stop_anchor
 from labkit.host.isolation.cgroups.delegation import enter_delegated_scope
 from labkit.host.isolation.outbound import start_outbound
 from labkit.host.isolation.probe import probe
+from tests.support.lab_host import run_on_host
 
 
 def main() -> int:

@@ -470,7 +470,7 @@ def main(arguments: Sequence[str]) -> int:
                 return ["bash", "-c", options.command]
             return pytest_words(options.tests or PROOFS[account], options.marks)
 
-        inside = ["python", "tests/tools/vm/in_lab.py", *words("lab")]
+        inside = ["python", "-m", "tests.tools.vm.in_lab", *words("lab")]
         delegated = "" if options.stock else " with delegation"
         runs = [
             (user, title, COMMAND.format(words=shlex.join(argv)))

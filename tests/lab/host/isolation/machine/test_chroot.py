@@ -21,7 +21,8 @@ INSIDE = """
 import os, subprocess, sys
 from pathlib import Path
 from labkit.base.lab.paths import LabPaths
-from labkit.host.isolation.anchor import run_on_host, start_anchor, stop_anchor
+from labkit.host.isolation.anchor import start_anchor, stop_anchor
+from tests.support.lab_host import run_on_host
 from labkit.host.isolation.probe import probe
 own = sys.argv[1]
 paths = LabPaths(Path(own, "home"), Path(own, "run"))

@@ -10,10 +10,11 @@ import pytest
 
 from labkit.base.errors import SystemFailure, Unavailable
 from labkit.base.lab.paths import LabPaths
-from labkit.host.isolation.anchor import find_anchor, run_on_host, start_anchor, stop_anchor
+from labkit.host.isolation.anchor import find_anchor, start_anchor, stop_anchor
 from labkit.host.isolation.cgroups.processes import process_start_time
 from labkit.host.isolation.findings import Probe
 from labkit.host.isolation.spec import HostNamespaces
+from tests.support.lab_host import run_on_host
 
 pytestmark = pytest.mark.root
 

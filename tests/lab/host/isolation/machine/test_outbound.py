@@ -14,9 +14,10 @@ import pytest
 
 from labkit.base.lab.paths import LabPaths
 from labkit.base.linux.syscalls import pidfd_open
-from labkit.host.isolation.anchor import run_on_host, start_anchor, stop_anchor
+from labkit.host.isolation.anchor import start_anchor, stop_anchor
 from labkit.host.isolation.outbound import TOOLS, running_outbound, start_outbound, stop_outbound
 from labkit.host.isolation.probe import probe
+from tests.support.lab_host import run_on_host
 
 
 @pytest.mark.namespaces

@@ -40,10 +40,9 @@ if found.mode == "rootless":
     anchor.enter_user_namespace(host)
     out["uid"] = os.getuid()
     (paths.host_data() / "hello").write_text("x")
-    done = anchor.run_on_host(
-        host, ["sh", "-c", "id -u; ls /var/lib/docker; ls /sys/class/net; hostname"],
-        stdout=subprocess.PIPE)
-    out["host"] = done.communicate()[0].decode().split()
+    command, fds = anchor.host_command(
+        host, ["sh", "-c", "id -u; ls /var/lib/docker; ls /sys/class/net; hostname"])
+    out["host"] = subprocess.check_output(command, pass_fds=fds, text=True).split()
     driver = CgroupDriver(paths.instance)
     out["cgroup"] = driver.kind
     out["warnings"] = driver.warnings_for(ResourceLimits(memory_bytes=1 << 26, pids=5))

@@ -12,12 +12,13 @@ from pathlib import Path
 import pytest
 
 from labkit.base.lab.paths import LabPaths
-from labkit.host.isolation.anchor import run_on_host, start_anchor, stop_anchor
+from labkit.host.isolation.anchor import start_anchor, stop_anchor
 from labkit.host.isolation.doctor import examine
 from labkit.host.isolation.findings import Probe
 from labkit.host.isolation.idmap import subordinate_ranges
 from labkit.host.isolation.probe import probe
 from labkit.host.isolation.spec import HostNamespaces
+from tests.support.lab_host import run_on_host
 
 pytestmark = pytest.mark.namespaces
 
