@@ -286,5 +286,8 @@ def _is_exercise_file(course: Course, target: str) -> bool:
     name, _, file = target.removeprefix("exercises/").partition("/")
     if name not in course.exercises:
         return False
-    exercise = Exercise.load(course.exercises[name])
+    try:
+        exercise = Exercise.load(course.exercises[name])
+    except LabkitError:  # the exercise's own check reports why, and its files are not known
+        return True
     return exercise.folder / file in (*exercise.files, *exercise.given_files)

@@ -164,6 +164,20 @@ def test_a_conflict_keeps_both_texts_and_blocks_publishing(capsys):
     assert course("check") == 0
 
 
+def test_a_conflict_in_the_checks_is_named_although_a_page_links_to_the_exercise(capsys):
+    course("edit exercise 07")
+    Path("course.toml").write_text(f'page = "welcome.md"\n{Path("course.toml").read_text()}')
+    Path("welcome.md").write_text(f"Read [the program]({SCRIPT}).")
+    for root, points in ((BASE, "points=1"), (Path(), "points=5")):
+        change(root / EXERCISE / "checks.py", "points=2", points)
+    assert course("merge") == 1
+    capsys.readouterr()
+    assert course("check") == 1
+    problem, summary = capsys.readouterr().out.splitlines()
+    assert f"of {EXERCISE}/checks.py has your text below" in problem
+    assert summary.endswith("errors: 1")
+
+
 def test_a_damaged_notebook_does_not_hold_up_another_lesson(capsys):
     course("edit chapter 07")
     course("edit exercise 07")
