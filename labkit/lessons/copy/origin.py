@@ -20,6 +20,7 @@ from labkit.base.output.sanitize import for_terminal
 from labkit.client.trash.displaced import trash_unrecorded
 from labkit.client.trash.files import FileTrash
 from labkit.commands.surface import Surface
+from labkit.lessons.checks.fingerprint import graded_content
 from labkit.lessons.copy.git_commands import clone, newer_remote
 from labkit.lessons.copy.learner_copy import CopyResult, copy_course
 from labkit.lessons.progress.store import record_judging_checks
@@ -124,10 +125,13 @@ def _exercise_digests(folder: Path) -> dict[str, str]:
 
 
 def _judging_content(path: Path) -> bytes:
-    """Return a file's content. Settings that are only laid out differently give the same."""
+    """Return a file's content, without the settings' layout and the checks' hints and levels."""
     if path.name == "exercise.toml":
         with contextlib.suppress(tomllib.TOMLDecodeError):
             return json.dumps(tomllib.loads(read_text(path)), sort_keys=True, default=str).encode()
+    if path.name == "checks.py":
+        with contextlib.suppress(SyntaxError, ValueError):
+            return graded_content(path)
     return upgrade_file(path.read_bytes())
 
 

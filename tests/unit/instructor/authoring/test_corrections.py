@@ -208,6 +208,15 @@ def test_the_students_update_names_the_corrected_exercise_once(room):
     assert "corrected" not in update(room)
 
 
+def test_naming_the_level_of_a_check_is_no_correction(room):
+    publish(room)
+    update(room)
+    change(room.exercise / "checks.py", "@check(", "@check(level=1, optional=False, ")
+    assert publish(room) == 0, room.out + room.err
+    assert "corrected" not in update(room)
+    assert "level=1" in Path("../copy/.course/exercises", tiny.NAME, "checks.py").read_text()
+
+
 def give(room, *names):
     """Add scripts that are not executable to the exercise's files."""
     settings = room.exercise / "exercise.toml"
