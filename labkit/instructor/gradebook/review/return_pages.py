@@ -56,6 +56,8 @@ def show_exports(visit: Visit) -> Reply:
     return visit.page(
         "return",
         pending=pending,
+        # A case such as late or copied work does not hold its mark back.
+        open_exported=sum(case.row.final_score is not None for case in visit.cases),
         platform=_platform(visit),
         stored=stored,
         columns=assignment_columns(stored) if stored else [],

@@ -203,6 +203,14 @@ def test_the_exports_leave_out_what_is_undecided_and_say_so(page):
     assert "1 mark changed since your download Ada" in instructor.get("return").text
 
 
+def test_the_exports_say_when_they_have_the_mark_of_an_open_case(page):
+    ada, bo = moodle("Ada", 1, late="1 day late"), moodle("Bo", 2, review=[offering(3)])
+    instructor = page(ada, bo).get("return")
+    assert "2 cases. Even so, the files below have the mark of 1 open case." in instructor.text
+    instructor.student("Ada_1").press("Set", points="2")
+    assert "Still open: 1 case. No undecided mark is exported." in instructor.get("return").text
+
+
 def test_a_new_comment_on_a_written_answer_outdates_the_downloaded_reports(page):
     instructor = page(moodle("Ada", 1, written=[WrittenAnswer("why", "Why?", 2, "Because.")]))
     instructor.get("answers").press("Save", points="1")
