@@ -12,6 +12,7 @@ export function showReport({ shell }, { Widget }, { html, title, beside, follow 
   Object.assign(frame.style, { width: "100%", height: "100%", border: "0", background: "white" });
   frame.addEventListener("load", () => {
     const page = frame.contentDocument;
+    for (const link of page?.querySelectorAll("a[data-href]") ?? []) link.setAttribute("href", link.dataset.href);
     page?.addEventListener("click", (event) => {
       const link = event.target.closest("a");
       if (!link) return;

@@ -24,6 +24,10 @@ def test_the_worst_comes_first_with_its_place_and_chapter():
     assert 'data-line="12"' in html
 
 
+def test_a_browser_gets_no_link_to_a_notebook_which_it_would_show_as_json():
+    assert re.findall(r'([\w-]+)="[^"]*/09-compose.ipynb"', html_of(BROKEN)) == ["data-href"]
+
+
 def test_only_what_has_passed_is_ticked():
     ticked = re.findall(r"✔</span><span>([^<]*)", html_of(BROKEN))
     assert ticked == ["It builds"]
