@@ -28,7 +28,7 @@ _HEALTH_TIMEOUT_S = 30.0
 def stores_of(trial: Trial) -> tuple[str, ...]:
     """Return the services that keep the data. Raises NotApplicable if there are none."""
     if not trial.app.stores:
-        raise NotApplicable(f"{trial.app.service} has no other service that stores its data")
+        raise NotApplicable(f"no other service stores the data of {trial.app.service}")
     return trial.app.stores
 
 
@@ -307,6 +307,10 @@ def expect_healthy(trial: ComposeTrial) -> Verdict:
 @requirement("The health check of {service} passes, and fails unless it listens")
 def tests_service(trial: ComposeTrial) -> Verdict:
     hint = f"Request {trial.words['health']}, and exit with an error unless its status is 200."
+    trial.page()
+    if not trial.running(trial.app.service)[0].details["Config"].get("Healthcheck"):
+        expected = trial.say("a `healthcheck` for {service}")
+        return expect(False, expected=expected, found="it has none", hint=f"Add one. {hint}")
     verdict = expect_healthy(trial)
     return verdict and replace(_expect_failure_while_idle(trial, trial.app.service), hint=hint)
 

@@ -13,12 +13,14 @@ from labkit.base.errors import InvalidParameter
 from labkit.client.selection import Selection
 from labkit.lessons.checks.state.errors import CannotJudge
 from labkit.lessons.progress.projects import milestones_done, milestones_exempt
+from labkit.practice.project import service_checks
 from labkit.practice.project.builds import base_images, build_steps, download_failure
 from labkit.practice.project.check import check_files, check_project
 from labkit.practice.project.files import catch_up
 from labkit.practice.project.milestones import MILESTONES
 from labkit.practice.project.poll import rollouts
 from labkit.practice.project.poll.rollouts import expect_drained
+from labkit.practice.project.requirement import NotApplicable
 from labkit.practice.project.traffic import expect_passed
 from labkit.practice.project.writes import expect_survival
 from tests.lab.practice.project.own_projects import SOUND, WEAK
@@ -202,3 +204,17 @@ def test_without_a_hook_several_pods_must_drain(monkeypatch, lifecycle, seconds_
     trial = Mock(workloads={"web": {"containers": [{"lifecycle": lifecycle}]}})
     assert bool(rollouts.drains.in_lab(trial)) == is_met
     assert deletions.call_count == len(seconds_answered)
+
+
+def test_a_missing_health_check_has_a_remedy():
+    trial = Mock(words={"health": "/ready"})
+    trial.running.return_value = [Mock(details={"Config": {}})]
+    verdict = service_checks.tests_service.in_lab(trial)
+    assert (verdict.passed, verdict.found) == (False, "it has none")
+    assert verdict.hint.startswith("Add one. Request /ready, and exit with an error")
+
+
+def test_the_reason_for_not_testing_a_store_does_not_begin_with_a_name():
+    """The report capitalizes a reason, which would turn the service `web` into `Web`."""
+    with pytest.raises(NotApplicable, match=r"^no other service stores the data of web$"):
+        service_checks.stores_of(Mock(app=Mock(service="web", stores=())))
