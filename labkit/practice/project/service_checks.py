@@ -10,6 +10,7 @@ from dataclasses import replace
 from labkit.base.polling import wait_until
 from labkit.lessons.checks.checks import Verdict, eventually, expect
 from labkit.lessons.checks.probes import expect_failing_health_check
+from labkit.lessons.checks.state.engine_view import Container
 from labkit.lessons.checks.state.errors import CannotJudge
 from labkit.practice.project.compose import ComposeTrial, StackTrial
 from labkit.practice.project.image_checks import expect_page
@@ -17,7 +18,6 @@ from labkit.practice.project.kubernetes import KubeTrial
 from labkit.practice.project.manifests import WORKLOADS, of_kind, replicas_of, values_of
 from labkit.practice.project.members import broken, unsettled
 from labkit.practice.project.requirement import NotApplicable, file_requirement, requirement
-from labkit.practice.project.runner import require
 from labkit.practice.project.traffic import expect_no_loss, measure
 from labkit.practice.project.trial import START_S, Trial
 from labkit.practice.project.writes import expect_survival, ledger_of
@@ -280,18 +280,27 @@ def restarts(trial: ComposeTrial) -> Verdict:
     return verdict
 
 
+def _health_command(container: Container) -> list[str]:
+    """Return the command of a container's health check, which is empty if it has none."""
+    form, *command = (container.details["Config"].get("Healthcheck") or {}).get("Test") or ["NONE"]
+    if form == "NONE":
+        return []
+    return ["sh", "-c", *command] if form == "CMD-SHELL" else command
+
+
+def _health_hint(trial: ComposeTrial) -> str:
+    return f"Request {trial.words['health']}, and exit with an error unless its status is 200."
+
+
 def health_status(trial: ComposeTrial) -> int:
     """Run the health check of the application's service, and return its exit status."""
     container = trial.running(trial.app.service)[0]
-    form, *command = (container.details["Config"].get("Healthcheck") or {}).get("Test") or ["NONE"]
-    require(form != "NONE", "it has none", trial.say("a `healthcheck` for {service}"))
-    shell = ["sh", "-c"] if form == "CMD-SHELL" else []
-    line = shlex.join(["docker", "exec", container.name, *shell, *command])
+    line = shlex.join(["docker", "exec", container.name, *_health_command(container)])
     return trial.attempt(line, timeout_s=_HEALTH_TIMEOUT_S).exit_code
 
 
 def expect_healthy(trial: ComposeTrial) -> Verdict:
-    """Return whether the health check of the application's service passes."""
+    """Return whether the application's service has a health check, and that passes."""
 
     def passes() -> Verdict:
         status = health_status(trial)
@@ -300,18 +309,16 @@ def expect_healthy(trial: ComposeTrial) -> Verdict:
         return expect(not status, expected=expected, found="it fails", hint=hint, final=bool(hint))
 
     trial.page()
+    if not _health_command(trial.running(trial.app.service)[0]):
+        expected, hint = trial.say("a `healthcheck` for {service}"), _health_hint(trial)
+        return expect(False, expected=expected, found="it has none", hint=f"Add one. {hint}")
     # A proxy may answer before the service that has just been restarted does.
     return passes() or eventually(passes, START_S / 4)
 
 
 @requirement("The health check of {service} passes, and fails unless it listens")
 def tests_service(trial: ComposeTrial) -> Verdict:
-    hint = f"Request {trial.words['health']}, and exit with an error unless its status is 200."
-    trial.page()
-    if not trial.running(trial.app.service)[0].details["Config"].get("Healthcheck"):
-        expected = trial.say("a `healthcheck` for {service}")
-        return expect(False, expected=expected, found="it has none", hint=f"Add one. {hint}")
-    verdict = expect_healthy(trial)
+    verdict, hint = expect_healthy(trial), _health_hint(trial)
     return verdict and replace(_expect_failure_while_idle(trial, trial.app.service), hint=hint)
 
 

@@ -206,9 +206,10 @@ def test_without_a_hook_several_pods_must_drain(monkeypatch, lifecycle, seconds_
     assert deletions.call_count == len(seconds_answered)
 
 
-def test_a_missing_health_check_has_a_remedy():
+@pytest.mark.parametrize("config", [{}, {"Healthcheck": {"Test": ["NONE"]}}])
+def test_a_missing_or_disabled_health_check_has_a_remedy(config):
     trial = Mock(words={"health": "/ready"})
-    trial.running.return_value = [Mock(details={"Config": {}})]
+    trial.running.return_value = [Mock(details={"Config": config})]
     verdict = service_checks.tests_service.in_lab(trial)
     assert (verdict.passed, verdict.found) == (False, "it has none")
     assert verdict.hint.startswith("Add one. Request /ready, and exit with an error")
