@@ -22,7 +22,8 @@ COURSE = "python -m tests.tools.rootless.course"
 
 # Starts of paths.
 MANUAL = ("docs/", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md")
-PROSE = (*MANUAL, "README.md")
+WORKFLOWS = (".ci/", ".github/")
+PROSE = (*MANUAL, *WORKFLOWS, "README.md")
 OTHER_TESTS = ("tests/bench/", "tests/browser/", "tests/lab/", "tests/unit/")
 NOT_FOR_LABS = (*PROSE, "tests/bench/", "tests/browser/")
 
@@ -123,7 +124,9 @@ RELEASE = [
     Part("labs", WITH_A_LAB, unread=NOT_FOR_LABS),
     Part("walks", pytest("quick,long,release", "browser"), packages=BROWSER),
     *map(lessons, SETTINGS),
-    Part("readme", pytest("release", "external", workers=2), unread=MANUAL + OTHER_TESTS),
+    Part(
+        "readme", pytest("release", "external", workers=2), unread=MANUAL + WORKFLOWS + OTHER_TESTS
+    ),
     milestones("milestones", "--downloads", turn=0),
     milestones("milestones-online", "--online", turn=1),
     Part(
@@ -168,7 +171,7 @@ PARTS = [
         3,
         Part(
             "platforms",
-            pytest("slow", "external/setup", workers=0),
+            pytest("slow", "external/setup external/docs", workers=0),
             packages=("tests/external/setup/apt.txt",),
         ),
     ),

@@ -16,7 +16,7 @@ import pytest
 from tests.support.project import project_files
 from tests.tools.rootless.as_user import ROOT, SYSTEM_PATH, USER
 
-pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.root, pytest.mark.timeout(2400)]
 
 # How this machine reaches its package sources.
 MACHINE_SETTINGS = ("PIP_INDEX_URL", "PIP_CERT", "SSL_CERT_FILE", "http_proxy", "https_proxy")
@@ -32,8 +32,16 @@ exec "$@"
 """
 
 
-@pytest.mark.parametrize("reader", ["root", "user"])
-@pytest.mark.parametrize("place", ["machine", "container"])
+# A container takes three times as long, and a release also runs lessons in one as root.
+@pytest.mark.parametrize(
+    ("place", "reader"),
+    [
+        pytest.param("container", "user", marks=pytest.mark.release),
+        pytest.param("machine", "user", marks=pytest.mark.release),
+        pytest.param("machine", "root", marks=pytest.mark.release),
+        ("container", "root"),
+    ],
+)
 def test_a_reader_follows_the_readme(place, reader):
     if place == "container" and platform.machine() != "x86_64":
         pytest.skip("User-Mode Linux runs on x86_64 only")
