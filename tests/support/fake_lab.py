@@ -10,6 +10,7 @@ The real clients run above it, with their encoding, their errors and the ownersh
 from __future__ import annotations
 
 import contextlib
+import functools
 import http.client
 import io
 import json
@@ -207,6 +208,19 @@ class _Server(socketserver.ThreadingMixIn, socketserver.UnixStreamServer):
     request_queue_size = 32
 
 
+class _LazyReader(io.RawIOBase):
+    """Gets its bytes at the first read, which is where a real connection fails too."""
+
+    def __init__(self, get_bytes: Callable[[], bytes]) -> None:
+        self._stream = functools.cache(lambda: io.BytesIO(get_bytes()))
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: memoryview) -> int:
+        return self._stream().readinto(buffer)
+
+
 class _MemorySocket:
     """A connection that responds in the client's thread, and that nothing needs to close."""
 
@@ -219,12 +233,15 @@ class _MemorySocket:
 
     def makefile(self, *_: Any, **__: Any) -> BinaryIO:
         """Return the response. http.client calls this when it has sent the whole request."""
+        return io.BufferedReader(_LazyReader(self._respond))
+
+    def _respond(self) -> bytes:
         if self._sent:
             request, self._sent = _read_request(io.BytesIO(self._sent)), b""
             response = self._lab.respond(request)
             self._reply = _encode(response, request.method, connection="close")
             self._lab = response.tunnel or self._lab
-        return io.BytesIO(self._reply)
+        return self._reply
 
     def settimeout(self, _seconds: float | None) -> None:
         pass
